@@ -77,7 +77,7 @@ func TestConsoleOffersWhatItAdvises(t *testing.T) {
 	for _, c := range []struct{ destination, leading, advised string }{
 		{"busy", "Recover", "Recover"},
 		{"paused", "Resume", "Resume"},
-		{"later", "Send a test message", "Seek to this event"},
+		{"later", "Send a test message", "Recover"},
 	} {
 		u.open("destinations/" + c.destination)
 		u.hasMainButton(c.leading)

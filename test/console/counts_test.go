@@ -3,8 +3,10 @@ package console
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/test/support/testapi"
 	"github.com/sealane/sealane/test/support/testreceiver"
 	"github.com/sealane/sealane/test/support/testwait"
@@ -52,7 +54,7 @@ func TestCountsAreOfThePresent(t *testing.T) {
 	portal.sees("Last 24 hours: 2 delivered")
 	portal.checkPortal("outage")
 	portal.click("Switch off")
-	portal.sees("4 waiting events will be kept", "No earlier event will be skipped")
+	portal.sees("4 waiting events will be kept")
 	portal.checkPortal("switch-off-waiting")
 	portal.click("Cancel")
 
@@ -61,19 +63,35 @@ func TestCountsAreOfThePresent(t *testing.T) {
 	publish(11, "invoice.paid")
 	portal.open("endpoints/busy")
 	portal.seesHeadline("12 events waiting")
+	portal.click("Waiting")
+	portal.sees("Waiting\n12", "Not listed until their turn comes: 11 events")
+	portal.click("Delete")
+	portal.sees("12 waiting events will not be sent")
+	portal.checkPortal("delete-waiting")
+	portal.open("")
+	portal.seesRow("/busy\n", "Disabled", "\t12\t")
+	for _, path := range []string{"destinations", "destinations?show=troubled", "subscriptions"} {
+		console.open(path)
+		console.seesRow("busy", "Disabled", "\t12")
+	}
+	console.open("")
+	console.seesSoon("12 waiting")
 	console.open("destinations/busy")
 	console.seesHeadline("12 messages waiting")
+	console.seesTile("Waiting", 12)
+	console.click("Cancel messages")
+	console.sees("It has 12 waiting messages", "12 messages would be cancelled")
+	console.checkLayout("cancel-waiting")
+	console.click("Keep them")
 
-	// "Send earlier events" delivers what has failed.
+	// A seek delivers what has failed.
 	n.endpoint("refusing", `, "event_types": ["invoice.overdue"]`, "")
 	publish(3, "invoice.overdue")
 	n.awaitTotals("refusing", `{"dead_letters": 3}`)
 	portal.open("endpoints/refusing")
-	portal.seesHeadline("3 events failed")
+	portal.seesHeadline("3 events failed or expired")
 	n.update("refusing", `{"http": {"url": "%s/repaired"}}`, n.receiver.URL)
-	portal.click("Send earlier events")
-	portal.sees("Any that it has received already, or that still wait, come again")
-	portal.click("Send")
+	n.operate("again", `"seek": {"subscription": "refusing", "to": "earliest"}`)
 	n.awaitTotals("refusing", `{"delivered": 3}`)
 	portal.seesHeadline("Nothing is waiting or left to recover")
 	portal.seesRow("invoice.overdue", "Covered", "Another delivery")
@@ -82,7 +100,7 @@ func TestCountsAreOfThePresent(t *testing.T) {
 	portal.sees("None match these filters")
 	portal.click("Recover")
 	portal.sees("0 events would be sent")
-	portal.click("Include events that were delivered")
+	portal.click(includeDelivered)
 	portal.sees("3 events would be sent", "3 that were delivered before")
 	if got := len(n.record.Matching(testreceiver.Under("/repaired"))); got != 3 {
 		t.Errorf("the receiver has got %d requests, want 3", got)
@@ -119,4 +137,24 @@ func resolveMessages(n *node, console *tab) {
 	resolve("Select this page", "Give up")
 	console.sees("Resolved 2 messages.", "Nothing is uncertain")
 	n.await("DEAD_LETTERED", ids[1:]...)
+}
+
+func TestAnOutageMakesDeadLetters(t *testing.T) {
+	n := startNode(t, inMemory)
+	n.declareEvents()
+	n.endpoint("hook", "", `, "retry": {"lifetime": "1s"}`)
+	testapi.New(t, n.Client).Operate(`"pause_lane": {"destination": "hook"}`)
+	late := must(n.Submit(t.Context(), client.Message{Destination: "hook", ExpireAt: time.Now().Add(time.Second / 2)}))
+	n.await("EXPIRED", late.MessageID, n.submit("hook", "", "{}"), n.submit("hook", "", "{}"))
+
+	u := n.signIn("operator", "destinations/hook")
+	u.seesHeadline("2 messages failed, 1 expired")
+	u.opensTile("destinations/hook", "Expired", 1)
+	u.opensTile("destinations/hook", "Dead letters", 2)
+	u.opensTile("", "Dead letters", 2)
+	u.checkLayout("dead-letters-of-an-outage")
+	u.click("1 expired message")
+	u.rows(1)
+	u.click("Replay all")
+	u.sees("1 message would be sent again", "although their sender's expiry time has passed")
 }

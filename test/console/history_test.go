@@ -258,7 +258,7 @@ func TestChartCountsExpiredEvents(t *testing.T) {
 		c.publish("invoice.overdue", "")
 	}
 	c.skip(time.Minute)
-	c.openPage(t, "portal", "UTC").sees("10 events expired", ": 10 delivered")
+	c.openPage(t, "portal", "UTC").sees("10 events failed or expired", ": 10 delivered")
 }
 
 // TestChartsOfAWeek makes the manual's pictures. The week has an upgrade, idle hours, an outage and a slow receiver.

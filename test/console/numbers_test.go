@@ -91,8 +91,9 @@ func TestNumbersAndFilters(t *testing.T) {
 	run("a tile opens what it counts", func(u *tab) {
 		n.complete(`"pause_lane": {"destination": "refusing"}`)
 		totals := n.totals()
-		for _, path := range []string{"", "destinations/refusing", "subscriptions/feed"} {
-			u.opensTile(path, "Pending", int(totals.Pending))
+		tiles := map[string]string{"": "Pending", "destinations/refusing": "Waiting", "subscriptions/feed": "Waiting"}
+		for path, waiting := range tiles {
+			u.opensTile(path, waiting, int(totals.Pending))
 			u.opensTile(path, "Dead letters", int(totals.DeadLetters))
 		}
 	})

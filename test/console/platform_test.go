@@ -247,9 +247,12 @@ func (c *company) failAndCorrect(u *tab) {
 		u.t.Errorf("the receiver has %d events, want %d", n, 1+backlog)
 	}
 
-	u.click("Send earlier events")
-	u.checkPortal("earlier")
-	u.click("Send")
+	u.click("Recover")
+	u.click(includeDelivered)
+	u.sees(fmt.Sprint(1+backlog, " events would be sent"))
+	u.click("Recover")
+	u.sees("Recovering")
+	u.click("Close")
 	u.seesSoon(fmt.Sprint("Succeeded ", 2+2*backlog))
 }
 

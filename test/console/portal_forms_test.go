@@ -242,11 +242,13 @@ func (c *portalCustomer) wordsItsErrors() {
 	}
 
 	c.visit("endpoints/busy")
-	c.click("Send earlier events")
+	c.click("Recover")
 	c.fill("Period", "custom")
-	c.fill("Since", "2999-01-01T00:00")
-	c.click("Send")
-	says("Choose a time in the past")
+	c.fill("Until", "2001-01-01T00:00")
+	says("The count failed. The end of the period")
+	c.fill("Until", "")
+	c.fill("Event types", "a*b")
+	says("The count failed. An event type")
 
 	// Somebody else acts while a dialog is open.
 	c.visit("endpoints/busy")

@@ -302,7 +302,7 @@ func (c *portalCustomer) checkPromises() {
 
 // checkRights visits the pages with the link of each role, and uses each control that the link is offered.
 func (c *portalCustomer) checkRights(all []*portalStop) {
-	operator := []string{"Enable", "Pause", "Recover", "Resend", "Resume", "Send earlier events", "Send now"}
+	operator := []string{"Enable", "Pause", "Recover", "Resend", "Resume", "Send now"}
 	admin := slices.Concat(operator, []string{"Add endpoint", "Delete", "Edit", "Rotate secret", "Switch off", "Switch on"})
 	pages := map[string]string{
 		"": "On hold", "endpoints/busy/edit": "‹ Endpoint",
@@ -330,7 +330,7 @@ func (c *portalCustomer) checkRights(all []*portalStop) {
 			c.until(`!document.querySelector(".loading")`)
 			offered = append(offered, evaluate[[]string](c.tab, `[...document.querySelectorAll(
 				".page-header :is(.button:not([aria-haspopup]), [role=menuitem])")].map((e) => e.textContent)`)...)
-			advice := c.finds(`you (resume|recover|ask)|recover it|“Send earlier|“Edit|send a test`)
+			advice := c.finds(`you (resume|recover|ask)|recover it|“Edit|send a test`)
 			if role == "reader" && advice != "" {
 				c.t.Errorf("#/%s tells a reader: %s", path, advice)
 			}
@@ -357,7 +357,6 @@ func (c *portalCustomer) checkRights(all []*portalStop) {
 	use("endpoints/fine", "Resume", "Resume")
 	use("endpoints/fine", "Recover", "Recover")
 	use("events/"+delivered, "Resend", "Resend")
-	use("endpoints/fine", "Send earlier events", "Send")
 	use("events/"+events["busy"], "Send now", "Send now")
 	c.openLinkOf(links["admin"])
 	use("endpoints/fine", "Switch off", "Switch off")

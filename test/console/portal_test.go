@@ -147,7 +147,7 @@ func recoverEndpoint(n *node, u *tab) {
 
 	u.click("‹ Endpoint")
 	u.click("Recover")
-	u.sees("2 events would be sent", "Period of the events that have ended")
+	u.sees("2 events would be sent")
 	u.checkPortal("recover")
 	u.click("Recover")
 	u.sees("2 events queued", "2 that had failed")
@@ -229,7 +229,7 @@ func TestPortalExplainsTrouble(t *testing.T) {
 	u.run(chromedp.Reload())
 	u.click("Recover")
 	u.sees("Up to 1 more")
-	u.isNotOffered("Period of the events that have ended") // they all wait, so no period would hold
+	u.sees("What still waits is sent whatever its age")
 	u.click("Recover")
 	u.click("Done")
 	u.until(`user.refresh() && user.sees("Active") && document.querySelectorAll("td .good").length === 4`)

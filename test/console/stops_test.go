@@ -394,7 +394,7 @@ func TestResumePromisesOnlyWhatHappens(t *testing.T) {
 	u := n.signIn("admin", "")
 	u.sees("sealane namespace resume acme --reason")
 	u.until(`document.querySelector('.attention[href*="acme#/customer"]')?.click() === undefined &&
-		location.search === "?namespace=acme" && user.sees("1 message waiting", "paused the whole cluster")`)
+		location.search === "?namespace=acme" && user.sees("1 message pending", "paused the whole cluster")`)
 	u.click("busy")
 	u.sees("Delivery is paused")
 	u.checkLayout("three-pauses")

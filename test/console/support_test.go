@@ -83,7 +83,7 @@ func TestWeNeverGotIt(t *testing.T) {
 	u.seesRow("paused", "Waiting", "Delivery is paused", "By admin")
 	u.seesRow("refusing", "Failed", "answered 422")
 	u.seesRow("expired", "Expired")
-	u.isNotOffered("Resume", "Recover", "Seek to this event")
+	u.isNotOffered("Resume", "Recover")
 	u.checkLayout("trace")
 	u.fill("Destination", "paused")
 	u.rows(1)
@@ -265,4 +265,28 @@ func TestPortalOfALargeCatalog(t *testing.T) {
 		u.sees(step[1])
 		u.checkPortal(step[0])
 	}
+}
+
+func TestTraceOfAnEventWithoutAMessage(t *testing.T) {
+	n := startNode(t, inMemory)
+	n.declareEvents()
+	n.endpoint("working", "", "")
+	n.endpoint("refusing", "", "")
+	event := n.publishWithKey("invoice-1")
+	n.awaitTotals("working", `{"delivered": 1}`)
+	n.awaitTotals("refusing", `{"dead_letters": 1}`)
+	for _, m := range must(n.Query().ListMessages(t.Context(), &sealanev1.ListMessagesRequest{EventId: event})).Messages {
+		testapi.New(t, n.Client).Operate(`"purge": {"message_ids": [%q]}`, m.Id)
+	}
+
+	u := n.signIn("operator", "trace?event="+event)
+	u.seesRow("working", "Delivered", "no longer kept")
+	u.seesRow("refusing", "Failed", "no longer kept", "Recover")
+	u.checkLayout("trace-without-messages")
+	u = n.browse(n.link("3600s").Url)
+	u.click("Events")
+	u.fill("Event ID or key", event)
+	u.seesRow("/working", "Delivered", "The endpoint accepted it")
+	u.seesRow("/refusing", "Failed", "could not be delivered", "Recover")
+	u.checkPortal("without-messages")
 }

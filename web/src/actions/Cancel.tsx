@@ -1,35 +1,35 @@
 import { useState } from "preact/hooks";
+import type { Backlog } from "../api/schema";
+import { plural } from "../lib/format";
 import type { Action } from "../ui/Actions";
 import { CheckField } from "../ui/controls";
-import { LiveInput } from "../ui/filters";
 import { counting, DryRun, useDryRun } from "./DryRun";
+import { usePeriod, useTypeField } from "./fields";
 import { OperationDialog } from "./OperationDialog";
-import { usePeriod } from "./Recover";
 
-type Props = { destination?: string; subscription?: string };
+type Props = { destination?: string; subscription?: string; waiting?: Backlog };
 
 export const cancelAction = (props: Props): Action => ({
   label: "Cancel messages",
   opens: <CancelDialog {...props} />,
 });
 
-function CancelDialog({ destination, subscription }: Props) {
+function CancelDialog({ destination, subscription, waiting }: Props) {
   const [opened] = useState(new Date().toJSON());
-  const [type, setType] = useState("");
-  // The filter follows the field after a pause. Until then, it would cancel other messages than the field says.
-  const [typed, setTyped] = useState("");
+  const type = useTypeField("Event type", "invoice.*");
   const [scheduled, setScheduled] = useState(false);
   const [held, setHeld] = useState(true);
-  const { since, fields: period } = usePeriod("all", { label: "Accepted in" });
+  const { since, until, fields: period } = usePeriod("Accepted in");
   const filter = {
     destination,
     subscription,
-    event_type: type.trim(),
+    event_type: type.text,
     include_held: (destination && held) || undefined,
     accepted_after: since,
+    accepted_before: until,
     deliver_after: scheduled ? opened : undefined,
   };
-  const valid = since !== null;
+  const valid = since !== null && until !== null;
   const dryRun = useDryRun(valid ? { cancel_messages: { ...filter, ...counting } } : undefined);
   return (
     <OperationDialog
@@ -37,21 +37,12 @@ function CancelDialog({ destination, subscription }: Props) {
       label="Cancel them"
       dismiss="Keep them"
       danger
-      disabled={!dryRun.total || typed !== type}
+      disabled={!dryRun.total || !type.settled}
       order={{ confirms: dryRun.confirms, cancel_messages: filter }}
     >
+      <p>It has {plural(waiting, "waiting message")}.</p>
       {valid && <DryRun result={dryRun} noun="message" verb="cancelled" />}
-      <label class="field" for="cancelled-type">
-        <span>Event type</span>
-        <LiveInput
-          id="cancelled-type"
-          label="Event type, such as invoice.*"
-          value={type}
-          onTyped={setTyped}
-          onSettled={setType}
-          onKeyDown={(event) => event.key === "Enter" && event.preventDefault()}
-        />
-      </label>
+      {type.field}
       {period}
       {destination && <CheckField label="Only those scheduled for later" value={scheduled} onValue={setScheduled} />}
       {destination && <CheckField label="Include events that wait in a stream" value={held} onValue={setHeld} />}

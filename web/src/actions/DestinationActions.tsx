@@ -1,37 +1,35 @@
 import { useState } from "preact/hooks";
 import { api, request } from "../api/client";
-import type { DeleteDestinationResponse, Destination, Lane, SendStatus } from "../api/schema";
-import { useHeld } from "../history/held";
-import { plural, sum } from "../lib/format";
+import type { DeleteDestinationResponse, Destination, DestinationSummary, Lane } from "../api/schema";
+import { mayBeAny } from "../lib/format";
 import { link, navigate } from "../lib/router";
 import { useRights } from "../shell/session";
 import { type Action, Actions } from "../ui/Actions";
 import { openDialog } from "../ui/Dialog";
 import { FormDialog, type IdFor } from "../ui/Form";
-import { Notice } from "../ui/states";
 import { cancelAction } from "./Cancel";
 import { hasStop, useLaneActions } from "./laneActions";
 import { OperationDialog, ProgressDialog, ReasonField } from "./OperationDialog";
 import { remainder } from "./pauses";
-import { useRecover } from "./Recover";
+import { type Preset, useRecover } from "./Recover";
 import { RotateDialog } from "./Secret";
 import { switchAction } from "./Switch";
 import { TestMessageDialog } from "./TestMessage";
+import { WaitingNotice } from "./Waiting";
 
-export const recoverAction = (name: string, remains: string): Action => ({
+export const recoverAction = (name: string, remains: string, preset?: Preset): Action => ({
   label: "Recover",
-  opens: <RecoverDialog name={name} remains={remains} />,
+  opens: <RecoverDialog name={name} remains={remains} preset={preset} />,
 });
 
-/** `counted` is false if the lanes could not be read, and so are missing or out of date. */
-type ActionsProps = { destination: Destination; status?: SendStatus; lanes: Lane[]; counted: boolean };
+type ActionsProps = { destination: Destination; summary?: DestinationSummary; lanes: Lane[] };
 
 /** The actions that end a stop are not among these. Each is shown beside its stop. */
-export function DestinationActions({ destination, status, lanes, counted }: ActionsProps) {
+export function DestinationActions({ destination, summary, lanes }: ActionsProps) {
   const { name, http, sqs, switched_off: off, subscribe } = destination;
   const { may, mayCall } = useRights();
-  const pending = sum(lanes, (lane) => lane.pending);
-  const waiting = lanes.some((lane) => Number(lane.scheduled) && lane.gate === "OPEN");
+  const { send_status: status, waiting } = summary ?? {};
+  const scheduled = lanes.some((lane) => Number(lane.scheduled) && lane.gate === "OPEN");
   const uncertain = lanes.some((lane) => Number(lane.uncertain)) && !hasStop(status, "UNCERTAIN");
   const edits = mayCall("UpdateDestination");
   const others = status?.stops.filter(({ cause }) => cause !== "FAILING") ?? [];
@@ -41,7 +39,7 @@ export function DestinationActions({ destination, status, lanes, counted }: Acti
     may("recover") && !hasStop(status, "DISABLED") && recoverAction(name, remainder(others)),
     may("resolve") && uncertain && { label: "Resolve", opens: link(["uncertain"], { destination: name }) },
     may("recover") &&
-      waiting && {
+      scheduled && {
         label: "Retry now",
         opens: <RetryDialog name={name} remains={remainder(others)} />,
         fits: status?.state === "FAILING",
@@ -52,13 +50,13 @@ export function DestinationActions({ destination, status, lanes, counted }: Acti
         opens: <TestMessageDialog destination={name} />,
         fits: !others.length,
       },
-    may("cancel_messages") && pending > 0 && cancelAction({ destination: name }),
+    may("cancel_messages") && mayBeAny(waiting) && cancelAction({ destination: name, waiting }),
     edits && { label: "Edit", opens: link(["destinations", name, "edit"]) },
     mayCall("RotateSecret") &&
       (http ?? sqs)?.signing && { label: "Rotate secret", opens: <AuditedRotation name={name} /> },
     mayCall("DeleteDestination") && {
       label: "Delete",
-      opens: <DeleteDialog name={name} pending={counted ? pending : undefined} />,
+      opens: <DeleteDialog name={name} />,
       danger: true,
     },
   ];
@@ -79,8 +77,8 @@ function RetryDialog({ name, remains }: RecoverProps) {
   );
 }
 
-function RecoverDialog({ name, remains }: RecoverProps) {
-  const { order, ready, fields } = useRecover(name, "message", { byOperator: true });
+function RecoverDialog({ name, remains, preset }: RecoverProps & { preset?: Preset }) {
+  const { order, ready, fields } = useRecover(name, "message", { preset, byOperator: true });
   return (
     <OperationDialog title={`Recover ${name}`} label="Recover" disabled={!ready} order={order}>
       <p>Enables the destination, and queues what it has missed with its current settings. {remains}</p>
@@ -98,9 +96,8 @@ function AuditedRotation({ name }: Props) {
   );
 }
 
-function DeleteDialog({ name, pending }: Props & { pending?: number }) {
+function DeleteDialog({ name }: Props) {
   const [reason, setReason] = useState("");
-  const held = Number(useHeld(name).data ?? 0);
   const title = `Delete ${name}`;
   async function submit(idFor: IdFor) {
     const url = api(["destinations", name], { force: true, reason, operation_id: idFor(reason) });
@@ -110,9 +107,7 @@ function DeleteDialog({ name, pending }: Props & { pending?: number }) {
   }
   return (
     <FormDialog title={title} label="Delete" danger submit={submit}>
-      {pending === undefined && <Notice tone="warn">Its pending messages could not be counted.</Notice>}
-      {!!pending && <Notice tone="warn">It has {plural(pending, "pending message")}.</Notice>}
-      {held > 0 && <Notice tone="warn">It will also miss {plural(held, "queued event")}.</Notice>}
+      <WaitingNotice name={name} noun="message" tone="warn" outcome="will not be sent" />
       <p>
         Nothing more is sent, and pending messages become dead letters, also any that arrive before you confirm. Its
         history stays until its retention ends.

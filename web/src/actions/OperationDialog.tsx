@@ -56,7 +56,8 @@ export const operationAction = ({ label, subject, effect, order }: PlainOperatio
   ),
 });
 
-export function ProgressDialog({ title, created }: { title: string; created: Operation }) {
+/** Follows an operation for as long as it is shown. */
+export function useFollowed(created: Operation) {
   const [operation, setOperation] = useState(created);
   const [error, setError] = useState<Error>();
   useEffect(() => {
@@ -69,6 +70,11 @@ export function ProgressDialog({ title, created }: { title: string; created: Ope
       shown = false;
     };
   }, [created]);
+  return { operation, error };
+}
+
+export function ProgressDialog({ title, created }: { title: string; created: Operation }) {
+  const { operation, error } = useFollowed(created);
   return (
     <Dialog title={title}>
       <Progress operation={operation} />

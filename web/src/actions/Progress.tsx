@@ -5,7 +5,7 @@ import { count, listed, sum, words } from "../lib/format";
 import { toneOf } from "../ui/Badge";
 import { Notice } from "../ui/states";
 import { prose, Time } from "../ui/values";
-import { RecoverSummary, recoverResult } from "./RecoverSummary";
+import { RecoverProgress, RecoverSummary, recoverResult } from "./RecoverSummary";
 
 export const groupName = (target: OperationTarget) =>
   target.control_group ? "Control group" : `Shard ${target.shard}`;
@@ -59,6 +59,8 @@ export function Progress({ operation }: { operation: Operation }) {
   const { state, targets, error } = operation;
   const open = isOpen(operation);
   const recovered = recoverResult(operation);
+  // A recover finds its events as it goes, so its total is no measure for a bar.
+  const recovering = open && operation.recover && !operation.recover.dry_run;
   const repairs = operation.repair_replicas ? targets.filter(({ note }) => note) : [];
   const erasedSome = Number(operation.progress?.applied) + Number(operation.progress?.skipped) > 0;
   const finished = targets.filter((target) => target.state === "COMPLETED").length;
@@ -81,15 +83,17 @@ export function Progress({ operation }: { operation: Operation }) {
           </small>
         </li>
       </ol>
-      {open && <ProgressBar operation={operation} />}
+      {open && !recovering && <ProgressBar operation={operation} />}
       {operation.file_erasure && erasedSome && <FileErasureNote erasure={operation.file_erasure} />}
-      {recovered ? (
+      {recovering && <RecoverProgress operation={operation} noun="message" />}
+      {recovered && (
         <RecoverSummary
           result={recovered}
           noun="message"
           verb={operation.recover?.dry_run ? "would be sent" : "queued"}
         />
-      ) : (
+      )}
+      {!recovering && !recovered && (
         <div role="status">
           <strong>{progressText(operation)}</strong>
           {repairs.map((target) => (

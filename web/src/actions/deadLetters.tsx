@@ -82,6 +82,9 @@ export function ReplayDialog({
       </small>
       {duplicates && <small>A receiver that drops a repeated webhook-id ignores those that it has.</small>}
       {late.field(dryRun.operation)}
+      {"filter" in scope && scope.filter.reason === "EXPIRE_AT" && (
+        <Notice tone="warn">They are sent although their sender's expiry time has passed.</Notice>
+      )}
       {expired && "message_ids" in scope && (
         <small>An expired message that you have selected is sent even after its sender's expiry time.</small>
       )}

@@ -7,6 +7,7 @@ import type { Offer } from "../ui/Actions";
 import { recoverAction } from "./DestinationActions";
 import { operationAction } from "./OperationDialog";
 import { remainder, restoredWarning, resumeAction } from "./pauses";
+import { presetFor } from "./Recover";
 import { switchAction } from "./Switch";
 
 // A node's explanations advise actions. These hooks find each action, so that a page can offer it beside the advice.
@@ -82,18 +83,20 @@ export function useStopAction() {
 export const decisionOn = ({ cause }: Waiting, message?: string): Offer =>
   cause === "DECISION" && { label: "Resolve", opens: link(["uncertain"], { message }) };
 
-export function useFateRemedy({ published_at, entry_removed }: EventTrace) {
+export function useFateRemedy(trace: EventTrace) {
   const { may } = useRights();
-  return ({ fate, waiting, subscription, message }: EventFate): Offer => {
+  return (row: EventFate): Offer => {
+    const { fate, waiting, destination, subscription, message, stops } = row;
     if (waiting) return may("resolve") && decisionOn(waiting, message?.id);
-    const missed = fate === "CREATED_LATER" || fate === "SWITCHED_OFF";
-    if (!missed || entry_removed || !may("seek")) return false;
+    const preset = presetFor(trace, row);
+    if (preset) return may("recover") && recoverAction(destination, remainder(stops), preset);
+    if (destination || fate !== "CREATED_LATER" || trace.entry_removed || !may("seek")) return false;
     return operationAction({
       label: "Seek to this event",
       subject: subscription,
       effect:
         "It gets this event and every later one that its filter includes, even those that it has received already.",
-      order: { seek: { subscription, to: published_at } },
+      order: { seek: { subscription, to: trace.published_at } },
     });
   };
 }

@@ -7,7 +7,8 @@ type Loose<T> = T extends string[] ? T : { [Field in keyof T]?: Loose<T[Field]> 
 /** The kind of an operation with its parameters, for example `{ pause_lane: { destination } }`. */
 export type Order = Loose<Omit<CreateOperationRequest, "operation_id" | "reason">>;
 
-const pollMs = 200;
+const leastPollMs = 200;
+const mostPollMs = 3000;
 
 export const randomHex = () =>
   Array.from(crypto.getRandomValues(new Uint8Array(8)), (byte) => byte.toString(16).padStart(2, "0")).join("");
@@ -23,8 +24,11 @@ export const createOperation = (id: string, reason: string, order: Order) =>
 
 /** Polls until an operation is done, or `watch` returns false. It throws if it is rejected or cancelled. */
 export async function follow(created: Operation, watch: (operation: Operation) => boolean = () => true) {
+  const began = Date.now();
   let operation = created;
   while (watch(operation) && isOpen(operation)) {
+    // A recover for a slow receiver can take hours, so the pauses grow.
+    const pollMs = Math.min(mostPollMs, Math.max(leastPollMs, (Date.now() - began) / 10));
     await new Promise((resolve) => setTimeout(resolve, pollMs));
     operation = await get<Operation>(api(["operations", operation.operation_id]));
   }

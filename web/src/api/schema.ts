@@ -131,6 +131,11 @@ export type AuditRecord = {
   at?: string;
   reason: string;
 };
+export type Backlog = {
+  count: string;
+  at_least: boolean;
+  in_stream: string;
+};
 export type BlockedReason = {
   class: string;
   detail: string;
@@ -551,6 +556,7 @@ export type DestinationSummary = {
   certificate_subject: string;
   certificate_expires_at?: string;
   previous_secret_expires_at?: string;
+  waiting?: Backlog;
 };
 export type DisabledCause = "DISABLED_CAUSE_UNSPECIFIED" | "FAILING" | "GONE";
 export type Disk = {
@@ -852,7 +858,6 @@ export type History = {
   creation_reason: string;
   creation_id: string;
   deleted_at?: string;
-  held: string;
 };
 export type HistoryEntry = {
   at?: string;
@@ -1589,6 +1594,8 @@ export type Recover = {
   ignore_expire_at: boolean;
   all_destinations: boolean;
   all_namespaces: boolean;
+  include_skipped: boolean;
+  event_types: string[];
 };
 export type RecoverLeftOut = {
   uncertain: string;
@@ -1597,6 +1604,8 @@ export type RecoverLeftOut = {
   dropped: string;
   other: string;
   past_expire_at: string;
+  withdrawn: string;
+  not_known: string;
 };
 export type RecoverResult = {
   dead_lettered: string;
@@ -1609,6 +1618,10 @@ export type RecoverResult = {
   enabled: boolean;
   paused: boolean;
   switched_off: boolean;
+  skipped: string;
+  not_known: string;
+  at_least: boolean;
+  kept_since?: string;
 };
 export type RecoveryPoint = {
   age: string;
@@ -2043,6 +2056,7 @@ export type Subscription = {
   status: string;
   lag: string;
   lag_seconds: number;
+  waiting?: Backlog;
   pending: string;
   dlq_depth: string;
   consumer_count: number;

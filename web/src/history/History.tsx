@@ -1,6 +1,6 @@
 import { useState } from "preact/hooks";
 import { api, get } from "../api/client";
-import { usePart, useQuery } from "../api/query";
+import { useQuery } from "../api/query";
 import type { DestinationSummary, HistoryPeriod, ListHistoriesResponse } from "../api/schema";
 import { count, duration, sentence } from "../lib/format";
 import { clockText, hourMs, periodText, weekdayText } from "../lib/periods";
@@ -11,7 +11,6 @@ import { axisTop, type LegendItem } from "../ui/Chart";
 import { Tabs } from "../ui/filters";
 import { Loaded, Notice } from "../ui/states";
 import { choosePeriod, useChosenPeriod } from "./ChosenBar";
-import { useHeld } from "./held";
 import { missingText, quartersOfDays, type Summary, summarize } from "./summary";
 
 const refreshMs = 15_000;
@@ -29,17 +28,8 @@ async function loadHours(destination: string, week: boolean) {
 
 type Props = { destination: string; summary?: DestinationSummary; noun: "message" | "event" };
 
-/** Events stay in their streams only behind a stop, so a destination that is sending is spared the count. */
-function Missing({ destination, summary, noun }: Props) {
-  const stopped = summary?.send_status?.new_events === "WAIT";
-  const counted = useHeld(stopped ? destination : "");
-  const held = usePart(counted) ?? (stopped && !counted.error ? undefined : 0);
-  return <h2>{summary?.totals && held !== undefined ? missingText(summary.totals, held, noun) : "…"}</h2>;
-}
-
 /** What a destination lacks now, and its results and response time over a day or a week. */
-export function History(props: Props) {
-  const { destination, noun } = props;
+export function History({ destination, summary, noun }: Props) {
   const week = useParams().span === "week";
   const query = useQuery(`${destination} ${week}`, { load: () => loadHours(destination, week), everyMs: refreshMs });
   if (query.error && !query.data)
@@ -47,7 +37,7 @@ export function History(props: Props) {
   return (
     <section class="card history" aria-label="History">
       <Tabs param="span" options={{ "": "Day", week: "Week" }} />
-      <Missing {...props} />
+      <h2>{summary ? missingText(summary, noun) : "…"}</h2>
       <Loaded query={query}>{(hours) => hours.length > 0 && <Charts hours={hours} week={week} noun={noun} />}</Loaded>
     </section>
   );

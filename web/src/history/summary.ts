@@ -1,5 +1,5 @@
-import type { HistoryPeriod, MessageTotals, OutcomeCounts } from "../api/schema";
-import { type Count, count, duration, plural, sum } from "../lib/format";
+import type { DestinationSummary, HistoryPeriod, OutcomeCounts } from "../api/schema";
+import { count, duration, mayBeAny, plural, sentence, sum } from "../lib/format";
 
 export type Summary = ReturnType<typeof summarize>;
 
@@ -48,14 +48,19 @@ function quantile(hours: OutcomeCounts[], share: number) {
 
 /**
  * Says what a destination lacks at present. The hours cannot tell that: they do not count what waits, and they keep
- * counting a failure after it was recovered. `held` are the events that wait in their streams.
+ * counting a failure after it was recovered.
  */
-export function missingText({ pending, dead_letters, expired }: MessageTotals, held: Count, noun: string) {
-  const counts = { waiting: Number(pending) + Number(held), failed: dead_letters, expired };
-  const parts = Object.entries(counts)
-    .filter(([, n]) => Number(n))
+export function missingText({ waiting, totals }: DestinationSummary, noun: "message" | "event") {
+  const { dead_letters = 0, expired = 0 } = totals ?? {};
+  // The portal lists events by state, and a dead letter can have either state, so only the sum agrees with its lists.
+  const ended =
+    noun === "event"
+      ? { "failed or expired": Number(dead_letters) + Number(expired) }
+      : { failed: dead_letters, expired };
+  const parts = Object.entries({ waiting, ...ended })
+    .filter(([, n]) => mayBeAny(n))
     .map(([state, n], i) => `${i ? count(n) : plural(n, noun)} ${state}`);
-  return parts.join(", ") || "Nothing is waiting or left to recover";
+  return sentence(parts.join(", ")) || "Nothing is waiting or left to recover";
 }
 
 /** Groups hours by the quarter of the local day in which they begin, so that a week's bars line up with its days. */

@@ -1,9 +1,21 @@
 /** The API writes 64-bit integers as strings, and leaves out those that it does not know. */
 export type Count = string | number | undefined;
 
+/** A count, or one that may be only a lower bound, as that of a Backlog. */
+export type Figure = Count | { count: Count; at_least: boolean };
+
+const bounded = (n: Figure) => (typeof n === "object" ? n : { count: n, at_least: false });
+export const mayBeAny = (n: Figure) => bounded(n).at_least || Number(bounded(n).count) > 0;
+
 const numbers = new Intl.NumberFormat("en");
-export const count = (n: Count) => (n === undefined ? "–" : numbers.format(Number(n)));
-export const plural = (n: Count, noun: string) => `${count(n)} ${noun}${Number(n) === 1 ? "" : "s"}`;
+
+export function count(figure: Figure) {
+  const { count: n, at_least } = bounded(figure);
+  if (n === undefined) return "–";
+  return `${at_least ? "at least " : ""}${numbers.format(Number(n))}`;
+}
+
+export const plural = (n: Figure, noun: string) => `${count(n)} ${noun}${Number(bounded(n).count) === 1 ? "" : "s"}`;
 /** Lists the counts that are not zero, as in "3 applied, 1 skipped". */
 export const listed = (groups: Record<string, Count>) =>
   Object.entries(groups)

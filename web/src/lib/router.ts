@@ -49,3 +49,6 @@ export function laneLink(name: string) {
 }
 
 export const laneName = (name: string) => (delayedTo(name) ? `Delayed publish to ${delayedTo(name)}` : name);
+
+/** Tells a destination's lane from that of a consumer group or of delayed publishes. */
+export const isDestination = (lane: string) => !delayedTo(lane) && !lane.includes(":");

@@ -58,7 +58,7 @@ export function CustomerPage() {
             )}
           </PageHeader>
           {error && <Notice tone="bad">{prose(error.message)}</Notice>}
-          <Stops of={customer} waiting={totals?.pending} />
+          <Stops of={customer} pending={totals?.pending} />
           {customer.suspended && (
             <Notice tone="plain">
               It can be restored until <Time at={customer.delete_at} exact />.

@@ -19,13 +19,15 @@ import { LaneLink, MessageLink, Time } from "../ui/values";
 import { DeadLetterCounts } from "./DeadLetterCounts";
 import { ExpiredNote } from "./ExpiredNote";
 
-export const deadLetterReasons: TerminalReason[] = [
+const deadLetterReasons: TerminalReason[] = [
   "PERMANENT_FAILURE",
   "EXHAUSTED",
   "UNCERTAINTY_GIVEN_UP",
   "OPERATOR_GAVE_UP",
   "LANE_CLOSED",
+  "LIFETIME",
 ];
+const expiryReasons: TerminalReason[] = ["EXPIRE_AT", "LIFETIME"];
 
 /** The list behind a count of dead letters, which leaves out the replayed ones. */
 export const unreplayedLink = (params?: Params) => link(["dead-letters"], { ...params, hide_replayed: true });
@@ -67,6 +69,7 @@ export function DeadLettersPage() {
   const destination = pushesTo || params.destination;
   const subscription = pushesTo ? undefined : params.subscription;
   const expired = state === "EXPIRED";
+  const reasons = expired ? expiryReasons : deadLetterReasons;
   const filter = {
     destination,
     subscription,
@@ -75,7 +78,8 @@ export function DeadLettersPage() {
     event_type: type,
     failed_after: after,
     failed_before: before,
-    ...(expired ? { state: "EXPIRED" as const } : { reason: deadLetterReasons.find((known) => known === reason) }),
+    state: expired ? ("EXPIRED" as const) : undefined,
+    reason: reasons.find((known) => known === reason),
   };
   const query = usePage(
     "deadLetters",
@@ -123,7 +127,9 @@ export function DeadLettersPage() {
           <Button
             look="primary"
             disabled={none}
-            onClick={() => openDialog(<ReplayDialog {...dialog} expired={expired} />)}
+            onClick={() =>
+              openDialog(<ReplayDialog {...dialog} expired={selected.some((row) => row.reason === "EXPIRE_AT")} />)
+            }
           >
             Replay {which}
           </Button>
@@ -135,7 +141,7 @@ export function DeadLettersPage() {
         <TextFilter param="subscription" label="Subscription" excludes="destination" />
         {seesPayloads && <TextFilter param="error" label="Error contains" />}
         <TextFilter param="type" label="Event type" />
-        {!expired && <SelectFilter param="reason" all="Any reason" values={deadLetterReasons} />}
+        <SelectFilter param="reason" all="Any reason" values={reasons} />
         <PeriodFilter event="Failed" />
         {selector && <Button onClick={() => navigate(withParams({ selector: undefined }))}>Show all causes</Button>}
         <CheckField
@@ -145,7 +151,12 @@ export function DeadLettersPage() {
         />
       </div>
       {pushesTo && <Notice tone="plain">These are all dead letters of {pushesTo}, to which it pushes.</Notice>}
-      {!expired && !selector && <ExpiredNote filter={filter} />}
+      {!expired && !selector && !filter.reason && <ExpiredNote filter={filter} />}
+      {expired && !subscription && filter.reason !== "EXPIRE_AT" && (
+        <Notice tone="plain">
+          What a destination's lifetime has ended is listed here, but counts as a dead letter.
+        </Notice>
+      )}
       <DeadLetterCounts filter={filter} />
       <Card>
         <PagedTable

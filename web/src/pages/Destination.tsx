@@ -2,20 +2,19 @@ import { DestinationActions } from "../actions/DestinationActions";
 import { RepinNotice } from "../actions/Repin";
 import { api } from "../api/client";
 import { usePart, useQuery } from "../api/query";
-import type { Destination, Lane, TerminalReason } from "../api/schema";
+import type { Destination, DestinationSummary } from "../api/schema";
 import { useChosenPeriod } from "../history/ChosenBar";
 import { History } from "../history/History";
-import { useHeld } from "../history/held";
 import { chatName } from "../lib/chat";
-import { duration, rate, sum } from "../lib/format";
+import { duration, rate } from "../lib/format";
 import { link } from "../lib/router";
 import { SendBadge } from "../ui/Badge";
 import { Card, Facts, PageHeader, Stat } from "../ui/layout";
 import { Loaded } from "../ui/states";
 import { FoldedCode, prose, Time } from "../ui/values";
-import { deadLetterReasons, unreplayedLink } from "./DeadLetters";
+import { unreplayedLink } from "./DeadLetters";
 import { LaneCard, useLanes, useSummaries } from "./Lanes";
-import { pendingLink, RecentMessages } from "./Messages";
+import { RecentMessages, WaitingStat } from "./Messages";
 import { Stops } from "./Stops";
 
 export function DestinationPage({ name }: { name: string }) {
@@ -23,10 +22,8 @@ export function DestinationPage({ name }: { name: string }) {
   const state = useLanes(name);
   const chosenPeriod = useChosenPeriod();
   const lanes = usePart(state)?.lanes ?? [];
-  const own = lanes.filter((lane) => !lane.exports);
   const summary = useSummaries([name])(name);
-  const { send_status: status, totals } = summary ?? {};
-  const held = usePart(useHeld(status?.new_events === "WAIT" ? name : ""));
+  const status = summary?.send_status;
   return (
     <Loaded query={query}>
       {(destination) => (
@@ -38,17 +35,17 @@ export function DestinationPage({ name }: { name: string }) {
             about={<code>{destination.target_description}</code>}
           >
             {(state.data || state.error) && (
-              <DestinationActions destination={destination} status={status} lanes={lanes} counted={!state.error} />
+              <DestinationActions destination={destination} summary={summary} lanes={lanes} />
             )}
           </PageHeader>
           <Stops
             of={status}
-            waiting={Number(totals?.pending ?? 0) + Number(held ?? 0)}
+            waiting={summary?.waiting}
             subject={{ destination: name, subscribes: !!destination.subscribe }}
           />
           <RepinNotice destination={destination} lanes={lanes} />
           <History destination={name} summary={summary} noun="message" />
-          {!chosenPeriod && <Loaded query={state}>{() => <Totals destination={name} lanes={own} />}</Loaded>}
+          {!chosenPeriod && <Totals destination={name} summary={summary} />}
           <RecentMessages destination={name} />
           <div class="halves">
             {lanes.length > 0 && (
@@ -66,31 +63,20 @@ export function DestinationPage({ name }: { name: string }) {
   );
 }
 
-const expiryReasons: TerminalReason[] = ["EXPIRE_AT", "LIFETIME"];
-
-function Totals({ destination, lanes }: { destination: string; lanes: Lane[] }) {
-  const failed = lanes.flatMap((lane) => lane.kept?.failed ?? []);
-  const notReplayed = (reasons: TerminalReason[]) =>
-    sum(failed, ({ reason, kept, replayed }) => (reasons.includes(reason) ? Number(kept) - Number(replayed) : 0));
+function Totals({ destination, summary }: { destination: string; summary?: DestinationSummary }) {
+  const { totals, waiting } = summary ?? {};
+  const expired = unreplayedLink({ destination, state: "EXPIRED", reason: "EXPIRE_AT" });
   return (
     <div class="stats small">
       <Stat
         label="Delivered"
-        value={sum(lanes, (lane) => lane.kept?.delivered)}
+        value={totals?.delivered}
         href={link(["messages"], { destination, state: "DELIVERED" })}
       />
-      <Stat label="Pending" value={sum(lanes, (lane) => lane.pending)} href={pendingLink(destination)} />
-      <Stat
-        label="Uncertain"
-        value={sum(lanes, (lane) => lane.uncertain)}
-        href={link(["uncertain"], { destination })}
-      />
-      <Stat label="Dead letters" value={notReplayed(deadLetterReasons)} href={unreplayedLink({ destination })} />
-      <Stat
-        label="Expired"
-        value={notReplayed(expiryReasons)}
-        href={unreplayedLink({ destination, state: "EXPIRED" })}
-      />
+      <WaitingStat of={waiting} lane={destination} />
+      <Stat label="Uncertain" value={totals?.uncertain} href={link(["uncertain"], { destination })} />
+      <Stat label="Dead letters" value={totals?.dead_letters} href={unreplayedLink({ destination })} />
+      <Stat label="Expired" value={totals?.expired} href={expired} />
     </div>
   );
 }

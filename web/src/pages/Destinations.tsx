@@ -10,7 +10,7 @@ import { Card, PageHeader } from "../ui/layout";
 import { Empty, LeftOut, Loaded, Notice } from "../ui/states";
 import { type Column, PagedTable, Table } from "../ui/Table";
 import { Amount, LaneLink } from "../ui/values";
-import { laneSuffix } from "./Lanes";
+import { laneSuffix, useLaneBacklogs } from "./Lanes";
 import { StopList, Stops } from "./Stops";
 
 export function DestinationsPage() {
@@ -25,7 +25,7 @@ export function DestinationsPage() {
           </a>
         )}
       </PageHeader>
-      <Stops of={overview} waiting={overview?.totals?.pending} />
+      <Stops of={overview} pending={overview?.totals?.pending} />
       <div class="filters">
         <Tabs param="show" options={{ "": "All", troubled: "In trouble" }} />
         {!troubled && <TextFilter param="name" label="Name contains" />}
@@ -46,7 +46,7 @@ const columns: Column<DestinationSummary>[] = [
     ),
   },
   { title: "State", cell: (row) => <SendBadge of={row.send_status} /> },
-  { title: "Pending", numeric: true, cell: (row) => <Amount of={row.totals?.pending} /> },
+  { title: "Waiting", numeric: true, cell: (row) => <Amount of={row.waiting} /> },
   { title: "Uncertain", numeric: true, minor: true, cell: (row) => <Amount of={row.totals?.uncertain} /> },
   { title: "Dead letters", numeric: true, minor: true, cell: (row) => <Amount of={row.totals?.dead_letters} /> },
   { title: "Delivered", numeric: true, minor: true, cell: (row) => <Amount of={row.totals?.delivered} /> },
@@ -67,7 +67,7 @@ export function AllDestinations() {
   return <PagedTable query={query} id={(row) => row.name} columns={columns} empty={empty} />;
 }
 
-const laneColumns = (lanes: Lane[]): Column<Lane>[] => [
+const laneColumns = (lanes: Lane[], backlogOf: (lane: Lane) => string): Column<Lane>[] => [
   {
     title: "Destination",
     cell: (lane) => (
@@ -79,25 +79,27 @@ const laneColumns = (lanes: Lane[]): Column<Lane>[] => [
     ),
   },
   { title: "State", cell: (lane) => <SendBadge of={lane.send_status} /> },
-  { title: "Pending", numeric: true, cell: (lane) => <Amount of={lane.pending} /> },
+  { title: "Backlog", numeric: true, cell: backlogOf },
 ];
 
 const onlyTheNamespace = <p class="padded muted">All destinations are stopped, for the reason above.</p>;
 
 function TroubledLanes() {
+  const query = useQuery<GetOverviewResponse>(api(["overview"], { max_troubled_lanes: 100 }));
+  const backlogOf = useLaneBacklogs(query.data?.troubled_lanes ?? []);
   const empty = (
     <Empty icon="check" title="Nothing is in trouble">
       Destinations and consumer groups that are paused, failing or behind appear here.
     </Empty>
   );
   return (
-    <Loaded query={useQuery<GetOverviewResponse>(api(["overview"], { max_troubled_lanes: 100 }))}>
+    <Loaded query={query}>
       {(overview) => (
         <>
           <Table
             rows={overview.troubled_lanes}
             id={(lane) => `${lane.destination}/${lane.slot}`}
-            columns={laneColumns(overview.troubled_lanes)}
+            columns={laneColumns(overview.troubled_lanes, backlogOf)}
             empty={overview.stops.length ? onlyTheNamespace : !overview.unreadable_shards.length && empty}
           />
           <LeftOut count={overview.unreadable_shards.length} noun="shard" />

@@ -3,7 +3,7 @@ import { usePart, useQuery } from "../api/query";
 import type { Lane, LaneTarget, ListDestinationSummariesResponse, ListLanesResponse } from "../api/schema";
 import { explainFailure, failureSentences } from "../lib/failures";
 import { bytes, count, plural, words } from "../lib/format";
-import { link } from "../lib/router";
+import { isDestination, link } from "../lib/router";
 import { SendBadge } from "../ui/Badge";
 import { Card, Facts } from "../ui/layout";
 import { prose, Time } from "../ui/values";
@@ -17,6 +17,15 @@ export function useSummaries(names: string[]) {
   const url = names.length ? api(["destinationSummaries"], { names }) : "";
   const summaries = usePart(useQuery<ListDestinationSummariesResponse>(url))?.destinations;
   return (name: string) => summaries?.find((summary) => summary.name === name);
+}
+
+/** Returns the function that says what waits behind a lane. Only a destination's summary counts events in streams. */
+export function useLaneBacklogs(lanes: Lane[]) {
+  const summaryOf = useSummaries([...new Set(lanes.map((lane) => lane.destination).filter(isDestination))]);
+  return (lane: Lane) => {
+    const waiting = lane.exports ? undefined : summaryOf(lane.destination)?.waiting;
+    return waiting ? `${count(waiting)} waiting` : `${count(lane.pending)} pending`;
+  };
 }
 
 /** Names the lane and its shard only where that tells it from the destination's other lanes. */

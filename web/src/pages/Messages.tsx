@@ -1,14 +1,14 @@
 import { EraseButton } from "../actions/Erase";
 import { usePage } from "../api/query";
-import type { GenerationState, ListMessagesResponse, MessageSummary } from "../api/schema";
+import type { Backlog, GenerationState, ListMessagesResponse, MessageSummary } from "../api/schema";
 import { ChosenBar, NoneKept, useBarList } from "../history/ChosenBar";
 import { explainFailure } from "../lib/failures";
-import { relativeTime } from "../lib/format";
+import { count, relativeTime } from "../lib/format";
 import { link, useParams } from "../lib/router";
 import type { Params } from "../lib/url";
 import { State } from "../ui/Badge";
 import { PeriodFilter, SelectFilter, TextFilter } from "../ui/filters";
-import { Card, PageHeader } from "../ui/layout";
+import { Card, PageHeader, Stat } from "../ui/layout";
 import { Empty, Loaded } from "../ui/states";
 import { type Column, PagedTable, Table } from "../ui/Table";
 import { LaneLink, MessageLink, Time } from "../ui/values";
@@ -28,6 +28,12 @@ const states: (GenerationState | "PENDING")[] = [
 ];
 
 export const pendingLink = (destination?: string) => link(["messages"], { destination, state: "PENDING" });
+
+/** The list behind it has only the messages, so it says how many events have none yet. */
+export function WaitingStat({ of, lane }: { of?: Backlog; lane: string }) {
+  const note = Number(of?.in_stream) > 0 ? `${count(of?.in_stream)} of them still in a stream` : "";
+  return <Stat label="Waiting" value={of} note={note} href={pendingLink(lane)} />;
+}
 
 const messageColumns: Column<MessageSummary>[] = [
   { title: "Message", cell: (row) => <MessageLink id={row.id} note={row.idempotency_key} /> },

@@ -17,7 +17,7 @@ import { prose } from "../ui/values";
 import { Nodes, useCluster } from "./Cluster";
 import { unreplayedLink } from "./DeadLetters";
 import { findingTitle, findingTone, Health, isImpaired, missingReports } from "./Findings";
-import { laneSuffix } from "./Lanes";
+import { laneSuffix, useLaneBacklogs } from "./Lanes";
 import { pendingLink } from "./Messages";
 import { StopList, Stops } from "./Stops";
 
@@ -29,7 +29,7 @@ export function OverviewPage() {
       <Loaded query={useContext(NamespaceOverview)}>
         {(overview) => (
           <>
-            <Stops of={overview} waiting={overview.totals?.pending} />
+            <Stops of={overview} pending={overview.totals?.pending} />
             <Attention overview={overview} cluster={cluster} />
             <Totals overview={overview} />
             {!overview.unreadable_shards.length && <Charts overview={overview} />}
@@ -108,7 +108,7 @@ function* clusterItems({ data: cluster, error }: Query<Cluster>, enters: boolean
   if (more > 0) yield { ...common, tone: "plain", title: plural(more, "more finding"), detail: "" };
 }
 
-function laneItem(lane: Lane, among: Lane[]): Item {
+function laneItem(lane: Lane, among: Lane[], backlog = `${count(lane.pending)} pending`): Item {
   const { state = "", stops } = lane.send_status ?? {};
   return {
     icon: state === "PAUSED" ? "pause" : "warning",
@@ -118,7 +118,7 @@ function laneItem(lane: Lane, among: Lane[]): Item {
     href: laneLink(lane.destination),
     badge: (
       <div class="inline">
-        <small>{count(lane.pending)} pending</small>
+        <small>{backlog}</small>
         <SendBadge of={lane.send_status} />
       </div>
     ),
@@ -138,7 +138,7 @@ function oldBacklogItem({ kind, name, since = "", next_step, ...size }: OldBackl
   };
 }
 
-function* attentionItems(overview: GetOverviewResponse): Generator<Item> {
+function* attentionItems(overview: GetOverviewResponse, backlogOf: (lane: Lane) => string): Generator<Item> {
   const { totals, troubled_lanes, unreadable_shards, old_backlogs = [] } = overview;
   if (unreadable_shards.length)
     yield {
@@ -156,13 +156,13 @@ function* attentionItems(overview: GetOverviewResponse): Generator<Item> {
       detail: "Sent without a definite answer. The receiver may or may not have them.",
       href: link(["uncertain"]),
     };
-  yield* troubled_lanes.map((lane) => laneItem(lane, troubled_lanes));
+  yield* troubled_lanes.map((lane) => laneItem(lane, troubled_lanes, backlogOf(lane)));
   if (Number(totals?.dead_letters))
     yield {
       icon: "failed",
       tone: "bad",
       title: plural(totals?.dead_letters, "dead letter"),
-      detail: "Refused by the receiver or out of retries.",
+      detail: "Refused by the receiver, or out of retries or time.",
       href: unreplayedLink(),
     };
   if (Number(totals?.expired))
@@ -170,7 +170,7 @@ function* attentionItems(overview: GetOverviewResponse): Generator<Item> {
       icon: "clock",
       tone: "bad",
       title: plural(totals?.expired, "expired message"),
-      detail: "Their lifetime ended before delivery.",
+      detail: "Past their sender's expiry time, or their consumer group's lifetime.",
       href: unreplayedLink({ state: "EXPIRED" }),
     };
   yield* old_backlogs.map(oldBacklogItem);
@@ -199,10 +199,11 @@ function Attention({ overview, cluster }: Props & { cluster: Query<Cluster> }) {
     seesAll ? api(["overview"], { all_namespaces: true, max_troubled_lanes: 50 }) : "",
   );
   const elsewhere = all.data?.troubled_lanes.filter((lane) => lane.namespace !== namespace) ?? [];
+  const backlogOf = useLaneBacklogs(overview.troubled_lanes);
   const stopped = overview.stops.length ? namespace : "";
   const items = [
     ...clusterItems(cluster, entersNamespaces, stopped),
-    ...attentionItems(overview),
+    ...attentionItems(overview, backlogOf),
     ...customerItems(elsewhere),
   ];
   // Only some roles get the finding that names a paused namespace.

@@ -1,6 +1,6 @@
 import { type Subject, useStopAction } from "../actions/remedies";
-import type { NewEvents, Stop } from "../api/schema";
-import { type Count, exactTime, plural, sentence } from "../lib/format";
+import type { Backlog, NewEvents, Stop } from "../api/schema";
+import { type Count, exactTime, mayBeAny, plural, sentence } from "../lib/format";
 import { ActionButton } from "../ui/Actions";
 import { Notice } from "../ui/states";
 import { prose } from "../ui/values";
@@ -32,16 +32,23 @@ const newEvents: Partial<Record<NewEvents, string>> = {
   REFUSED: "New events are refused.",
 };
 
-type Props = { of?: { stops: Stop[]; new_events?: NewEvents }; waiting?: Count; subject?: Subject };
+type Props = {
+  of?: { stops: Stop[]; new_events?: NewEvents };
+  waiting?: Backlog;
+  /** For a namespace, whose count has no events that wait in a stream. */
+  pending?: Count;
+  subject?: Subject;
+};
 
 /** Shows why a namespace, a destination or a subscription is not sending. A namespace's first stop is its worst. */
-export function Stops({ of, waiting, subject = {} }: Props) {
+export function Stops({ of, waiting, pending, subject = {} }: Props) {
   if (!of?.stops[0]) return null;
   return (
     <Notice tone="warn">
       <StopList stops={of.stops} subject={subject} />
       <p class="stop">
-        {Number(waiting) > 0 && <strong>{plural(waiting, "message")} waiting. </strong>}
+        {mayBeAny(waiting) && <strong>{sentence(plural(waiting, "message"))} waiting. </strong>}
+        {mayBeAny(pending) && <strong>{plural(pending, "message")} pending. </strong>}
         {newEvents[of.new_events ?? of.stops[0].new_events]}
       </p>
     </Notice>

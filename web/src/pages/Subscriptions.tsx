@@ -10,7 +10,7 @@ import type {
   SubscriptionConsumer,
   SubscriptionPosition,
 } from "../api/schema";
-import { count, duration, rate } from "../lib/format";
+import { count, duration, mayBeAny, rate } from "../lib/format";
 import { link, useParams } from "../lib/router";
 import { useRights } from "../shell/session";
 import { Actions } from "../ui/Actions";
@@ -22,7 +22,7 @@ import { type Column, PagedTable, Table } from "../ui/Table";
 import { Amount, FoldedCode, LaneLink, prose, Time } from "../ui/values";
 import { unreplayedLink } from "./DeadLetters";
 import { useLanes, useSummaries } from "./Lanes";
-import { pendingLink, RecentMessages } from "./Messages";
+import { RecentMessages, WaitingStat } from "./Messages";
 import { Stops } from "./Stops";
 
 const types: Record<string, string> = {
@@ -31,13 +31,13 @@ const types: Record<string, string> = {
   push: "Push subscription",
 };
 
-type Row = Omit<Subscription, "pending" | "dlq_depth"> & { pending?: string; dlq_depth?: string };
+type Row = Omit<Subscription, "dlq_depth"> & { dlq_depth?: string };
 
 /** A push subscription only makes messages for its destination, so it has the state and the counts of that. */
 function withDestination(subscription: Subscription, summaryOf: (name: string) => DestinationSummary | undefined): Row {
   if (!subscription.destination) return subscription;
-  const { send_status, totals } = summaryOf(subscription.destination) ?? {};
-  return { ...subscription, send_status, pending: totals?.pending, dlq_depth: totals?.dead_letters };
+  const { send_status, waiting, totals } = summaryOf(subscription.destination) ?? {};
+  return { ...subscription, send_status, waiting, dlq_depth: totals?.dead_letters };
 }
 
 const behind = ({ lag_seconds }: Row) => (lag_seconds ? `${duration(lag_seconds)} behind` : "");
@@ -75,7 +75,7 @@ const columns: Column<Row>[] = [
     ),
   },
   { title: "Oldest unsettled", numeric: true, minor: true, cell: (row) => age(row.oldest_unsettled_seconds) },
-  { title: "Pending", numeric: true, minor: true, cell: (row) => <Amount of={row.pending} /> },
+  { title: "Waiting", numeric: true, minor: true, cell: (row) => <Amount of={row.waiting} /> },
   { title: "Dead letters", numeric: true, minor: true, cell: (row) => <Amount of={row.dlq_depth} /> },
   { title: "Consumers", numeric: true, minor: true, cell: (row) => <Amount of={row.consumer_count} /> },
 ];
@@ -155,12 +155,13 @@ const consumerColumns: Column<SubscriptionConsumer>[] = [
 function SubscriptionView({ stored }: { stored: Subscription }) {
   const subscription = withDestination(stored, useSummaries(stored.destination ? [stored.destination] : []));
   const { name, stream, type, destination, totals, blocked, status_reason, consumers, send_status } = subscription;
+  const { waiting } = subscription;
   const lane = subscription.lane || destination;
   const deadLetters = destination ? { destination } : { subscription: name };
   const lanes = usePart(useLanes(subscription.lane))?.lanes;
   const { may } = useRights();
   const uncertain = lanes?.some((one) => Number(one.uncertain)) && !hasStop(send_status, "UNCERTAIN");
-  const backlog = type === "stream" && [subscription.lag, subscription.pending].some(Number);
+  const backlog = type === "stream" && mayBeAny(waiting);
   const failed = Number(subscription.dlq_depth) > 0;
   const offers = [
     ...useLaneActions(lane, type === "stream" ? send_status : undefined),
@@ -171,7 +172,7 @@ function SubscriptionView({ stored }: { stored: Subscription }) {
         opens: <ReplayDialog scope={{ filter: deadLetters }} expired={false} />,
         fits: true,
       },
-    may("cancel_messages") && backlog && cancelAction({ subscription: name }),
+    may("cancel_messages") && backlog && cancelAction({ subscription: name, waiting }),
   ];
   return (
     <>
@@ -187,11 +188,7 @@ function SubscriptionView({ stored }: { stored: Subscription }) {
       >
         <Actions offers={offers} />
       </PageHeader>
-      <Stops
-        of={send_status}
-        waiting={Number(subscription.lag) + Number(subscription.pending)}
-        subject={{ destination: lane, subscribes: true }}
-      />
+      <Stops of={send_status} waiting={waiting} subject={{ destination: lane, subscribes: true }} />
       {blocked && !send_status?.stops.length && <Notice tone="warn">{prose(blocked)}</Notice>}
       {status_reason && (
         <Notice tone={failed ? "warn" : "plain"}>
@@ -205,7 +202,7 @@ function SubscriptionView({ stored }: { stored: Subscription }) {
           <strong>{age(subscription.oldest_unsettled_seconds)}</strong>
         </div>
         {!destination && <Stat label="Consumers" value={subscription.consumer_count} note={subscription.owner} />}
-        {lane && <Stat label="Pending" value={subscription.pending} href={pendingLink(lane)} />}
+        {lane && <WaitingStat of={waiting} lane={lane} />}
         {lane && <Stat label="Dead letters" value={subscription.dlq_depth} href={unreplayedLink(deadLetters)} />}
       </div>
       {consumers.length > 0 && (

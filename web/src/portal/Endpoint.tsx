@@ -3,6 +3,7 @@ import { RotateDialog, Verification } from "../actions/Secret";
 import { api } from "../api/client";
 import { usePart, useQuery } from "../api/query";
 import type { Destination, DestinationSummary, ListMessagesResponse, SendStatus, Stop } from "../api/schema";
+import { useSummary } from "../api/summaries";
 import { addressOf } from "../api/targets";
 import { History } from "../history/History";
 import { chatName } from "../lib/chat";
@@ -15,7 +16,6 @@ import { Time } from "../ui/values";
 import { isChat } from "./Chat";
 import {
   DeleteDialog,
-  EarlierDialog,
   PauseDialog,
   RecoverDialog,
   RevealDialog,
@@ -26,9 +26,8 @@ import {
 import { eventTypesText } from "./Endpoints";
 import { Events } from "./Events";
 import { filterRows } from "./Filters";
-import { KeptEvents } from "./KeptEvents";
 import { Link, reason, useMay } from "./session";
-import { hasStop, lookOf, newEventsTexts, StatusBadges, sendsDespite, stopText, useSummary } from "./stops";
+import { hasStop, lookOf, newEventsTexts, StatusBadges, sendsDespite, stopText } from "./stops";
 import { hasFailed } from "./words";
 
 export const toEndpoints = { href: link([]), text: "Endpoints" };
@@ -52,9 +51,14 @@ export function EndpointPage({ name }: { name: string }) {
             {status && <EndpointActions endpoint={endpoint} stops={status.stops} />}
           </PageHeader>
           {status && <StopsNotice endpoint={endpoint} status={status} />}
-          {operates && first?.cause === "DISABLED" && <KeptEvents endpoint={endpoint} disabledAt={first.since} />}
+          {operates && first?.cause === "DISABLED" && (
+            <Notice tone="info">
+              Newer events are kept but not listed. When it works again, recover it to get them and the listed ones that
+              it missed.
+            </Notice>
+          )}
           <History destination={name} summary={summary} noun="event" />
-          <Events endpoint={endpoint} totals={summary?.totals} />
+          <Events endpoint={endpoint} waiting={summary?.waiting} />
           <Settings endpoint={endpoint} summary={summary} />
         </>
       )}
@@ -92,11 +96,6 @@ function EndpointActions({ endpoint, stops }: Props & { stops: Stop[] }) {
     useMay("test") && sends && { label: "Send a test event", opens: <TestDialog endpoint={endpoint} />, fits: true },
     ...useStopOffers(name, stops),
     operates && !hasStop(stops, "DISABLED") && { label: "Recover", opens: <RecoverDialog name={name} />, fits: fails },
-    operates &&
-      !hasStop(stops, "DISABLED", "SWITCHED_OFF") && {
-        label: "Send earlier events",
-        opens: <EarlierDialog name={name} />,
-      },
     operates && sends && { label: "Pause", opens: <PauseDialog name={name} /> },
     edits && !hasStop(stops, "SWITCHED_OFF") && switchOffer(name, false),
     edits && { label: "Edit", opens: link(["endpoints", name, "edit"]) },

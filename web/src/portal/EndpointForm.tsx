@@ -4,6 +4,7 @@ import { api, hasStatus, request } from "../api/client";
 import { randomHex } from "../api/operations";
 import { useQuery } from "../api/query";
 import type { ApplyDestinationResponse, CatalogEventType, Destination } from "../api/schema";
+import { useSummary } from "../api/summaries";
 import { addressOf } from "../api/targets";
 import { chatName } from "../lib/chat";
 import { sentence } from "../lib/format";
@@ -24,7 +25,6 @@ import { HeaderFields, headerRows, headerSettings } from "./Headers";
 import { QueueFields, queueSettings, queueValues } from "./Queue";
 import { useForm } from "./renewal";
 import { Link, useCatalog, useOffer } from "./session";
-import { useSummary } from "./stops";
 import { byType, type Choice, choose, linesOf, selects, withVersion } from "./versions";
 
 /** The API's limit for one filter. */

@@ -4,7 +4,7 @@ import { usePart, useQuery } from "../api/query";
 import type { Destination, DestinationSummary } from "../api/schema";
 import { addressOf } from "../api/targets";
 import { chatName } from "../lib/chat";
-import { count, plural } from "../lib/format";
+import { count, mayBeAny, plural } from "../lib/format";
 import { link } from "../lib/router";
 import { Card, PageHeader } from "../ui/layout";
 import { Empty, Loaded } from "../ui/states";
@@ -42,6 +42,8 @@ export function eventTypesText({ subscribe }: Destination, summary?: Destination
 }
 
 export const useEndpoints = () => usePart(useQuery("destinations", { load: loadAll<Destination>, live: false }));
+export const useSummaries = () =>
+  usePart(useQuery("destinationSummaries", { load: loadAll<DestinationSummary>, live: false }));
 
 const failedCount = (summary?: DestinationSummary) =>
   Number(summary?.totals?.dead_letters ?? 0) + Number(summary?.totals?.expired ?? 0);
@@ -61,7 +63,7 @@ const columns: Column<Row>[] = [
     minor: true,
     cell: ({ endpoint, summary }) => <div class="clipped">{eventTypesText(endpoint, summary)}</div>,
   },
-  { title: "Waiting", numeric: true, minor: true, cell: ({ summary }) => <Amount of={summary?.totals?.pending} /> },
+  { title: "Waiting", numeric: true, minor: true, cell: ({ summary }) => <Amount of={summary?.waiting} /> },
   { title: "Failed", numeric: true, minor: true, cell: ({ summary }) => <Amount of={failedCount(summary)} /> },
   {
     title: "State",
@@ -69,9 +71,7 @@ const columns: Column<Row>[] = [
     cell: ({ summary }) => (
       <>
         <StatusBadges of={summary?.send_status} />
-        {Number(summary?.totals?.pending) > 0 && (
-          <small class="for-minor">{count(summary?.totals?.pending)} waiting</small>
-        )}
+        {mayBeAny(summary?.waiting) && <small class="for-minor">{count(summary?.waiting)} waiting</small>}
         {failedCount(summary) > 0 && <small class="for-minor">{count(failedCount(summary))} failed</small>}
       </>
     ),

@@ -1,14 +1,15 @@
 import { useState } from "preact/hooks";
 import { usePage } from "../api/query";
-import type { Destination, DestinationSummary, MessageSummary } from "../api/schema";
+import type { Backlog, Destination, MessageSummary } from "../api/schema";
 import { addressOf, useRowTargets } from "../api/targets";
 import { ChosenBar, NoneKept, useBarList } from "../history/ChosenBar";
+import { plural } from "../lib/format";
 import { link, useParams } from "../lib/router";
 import { Badge } from "../ui/Badge";
 import { PeriodFilter, Tabs, TextFilter } from "../ui/filters";
 import { Icon } from "../ui/Icon";
 import { Card, PageHeader } from "../ui/layout";
-import { Empty } from "../ui/states";
+import { Empty, Notice } from "../ui/states";
 import { type Column, PagedTable } from "../ui/Table";
 import { Time } from "../ui/values";
 import { Absences } from "./Absences";
@@ -61,7 +62,7 @@ const isId = (text: string) => /^(evt_\w{40}|msg_\w{48}(-\d+)?)$/.test(text);
 /** An endpoint's list is short, so that its settings stay within reach below it. */
 const endpointPageSize = 20;
 
-export function Events({ endpoint, totals }: { endpoint?: Destination; totals?: DestinationSummary["totals"] }) {
+export function Events({ endpoint, waiting }: { endpoint?: Destination; waiting?: Backlog }) {
   const { state, type = "", find = "", after, before } = useParams();
   const { bar, rowsOf } = useBarList();
   const searching = Boolean(type || find || after || before);
@@ -86,9 +87,9 @@ export function Events({ endpoint, totals }: { endpoint?: Destination; totals?: 
   );
   const targetOf = useRowTargets(query.data?.rows);
   const columns = columnsFor((row) => (targetOf(row) === addressOf(endpoint) ? undefined : targetOf(row)));
-  // The totals know no filter, so beside one they would contradict the list.
-  const counts =
-    searching || bar ? {} : { pending: totals?.pending, DEAD_LETTERED: totals?.dead_letters, EXPIRED: totals?.expired };
+  // The count knows no filter, so beside one it would contradict the list.
+  const counts = searching || bar ? {} : { pending: waiting };
+  const unlisted = state === "pending" ? Number(counts.pending?.in_stream) : 0;
   const filtered = searching || Boolean(state);
   const empty =
     bar && !filtered ? (
@@ -115,6 +116,7 @@ export function Events({ endpoint, totals }: { endpoint?: Destination; totals?: 
         <TextFilter param="find" label="Event ID or key" />
         {!bar && <PeriodFilter event="Created" />}
       </div>
+      {unlisted > 0 && <Notice tone="plain">Not listed until their turn comes: {plural(unlisted, "event")}.</Notice>}
       {find && <Absences idOrKey={find} endpoint={endpoint?.name} />}
       <Card>
         {bar && <ChosenBar noun="event" />}

@@ -1,12 +1,14 @@
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
-import { usePeriod, useRecover } from "../actions/Recover";
-import { RecoverSummary, recoverResult } from "../actions/RecoverSummary";
+import { useFollowed } from "../actions/OperationDialog";
+import { type Preset, useRecover } from "../actions/Recover";
+import { RecoverProgress, RecoverSummary, recoverResult } from "../actions/RecoverSummary";
 import { SecretDialog } from "../actions/Secret";
 import { switchAction } from "../actions/Switch";
+import { WaitingNotice } from "../actions/Waiting";
 import { api, request } from "../api/client";
 import { errorText, refusalText } from "../api/errors";
-import { createOperation, follow, type Order } from "../api/operations";
+import { createOperation, follow, isOpen, type Order } from "../api/operations";
 import type { Destination, Operation, RevealedSecret, RevealSecretResponse, Stop, SubmitResponse } from "../api/schema";
 import { indentJson } from "../lib/payload";
 import { link, navigate } from "../lib/router";
@@ -15,7 +17,7 @@ import { Button, CheckField, SelectField } from "../ui/controls";
 import { closeDialog, Dialog, openDialog, openLastingDialog } from "../ui/Dialog";
 import { FormDialog, type IdFor } from "../ui/Form";
 import { Notice } from "../ui/states";
-import { Code, Copyable } from "../ui/values";
+import { Code, Copyable, prose } from "../ui/values";
 import { ChatPreview } from "./Chat";
 import { reason, useCatalog, useMay } from "./session";
 import { hasStop, Outcome } from "./stops";
@@ -24,14 +26,7 @@ import { askedBy, byType, isOutdated } from "./versions";
 /** A longer operation goes on in the background. */
 const followMs = 5000;
 
-type ConfirmProps = {
-  title: string;
-  label: string;
-  order: Order;
-  disabled?: boolean;
-  onDone?: (operation: Operation) => void;
-  children: ComponentChildren;
-};
+type ConfirmProps = { title: string; label: string; order: Order; children: ComponentChildren };
 
 /** An operation can complete although it has left something undone, as a recover can leave out its one event. */
 function closeUnlessLeft(operation: Operation) {
@@ -40,10 +35,10 @@ function closeUnlessLeft(operation: Operation) {
   closeDialog();
 }
 
-function Confirm({ order, onDone = closeUnlessLeft, ...form }: ConfirmProps) {
+function Confirm({ order, ...form }: ConfirmProps) {
   async function submit(idFor: IdFor) {
     const end = Date.now() + followMs;
-    onDone(await follow(await createOperation(idFor(order), reason, order), () => Date.now() < end));
+    closeUnlessLeft(await follow(await createOperation(idFor(order), reason, order), () => Date.now() < end));
   }
   return <FormDialog {...form} submit={submit} />;
 }
@@ -98,30 +93,36 @@ function ResumeDialog({ name, label, disabled }: Props & { label: string; disabl
   );
 }
 
-export function RecoverDialog({ name }: Props) {
-  const { order, ready, fields } = useRecover(name, "event");
-  function report(operation: Operation) {
-    const result = recoverResult(operation);
-    openDialog(
-      <Dialog title="Recovering">
-        {result ? (
-          <RecoverSummary result={result} noun="event" verb="queued" />
-        ) : (
-          <Notice tone="info">The events are being queued. This goes on if you leave the page.</Notice>
-        )}
-        <div class="buttons">
-          <Button look="primary" onClick={closeDialog}>
-            Done
-          </Button>
-        </div>
-      </Dialog>,
-    );
+export function RecoverDialog({ name, preset }: Props & { preset?: Preset }) {
+  const knownTypes = useCatalog().map((type) => type.name);
+  const { order, ready, fields } = useRecover(name, "event", { preset, knownTypes });
+  async function submit(idFor: IdFor) {
+    openDialog(<RecoveringDialog created={await createOperation(idFor(order), reason, order)} />);
   }
   return (
-    <Confirm title="Recover missed events" label="Recover" disabled={!ready} order={order} onDone={report}>
-      <p>Queues the events that this endpoint has missed for its current URL, with the IDs that they had.</p>
+    <FormDialog title="Recover events" label="Recover" disabled={!ready} submit={submit}>
+      <p>Queues what has failed or still waits for the endpoint's current URL, with the same event IDs.</p>
       {fields}
-    </Confirm>
+    </FormDialog>
+  );
+}
+
+function RecoveringDialog({ created }: { created: Operation }) {
+  const { operation, error } = useFollowed(created);
+  const result = recoverResult(operation);
+  const open = isOpen(operation);
+  return (
+    <Dialog title="Recovering">
+      {open && <RecoverProgress operation={operation} noun="event" />}
+      {result && <RecoverSummary result={result} noun="event" verb="queued" />}
+      {!open && !result && <Notice tone="warn">It has ended early. {prose(error?.message)}</Notice>}
+      {open && error && <Notice tone="warn">Its progress could not be read. {prose(error.message)}</Notice>}
+      <div class="buttons">
+        <Button look="primary" onClick={closeDialog}>
+          {open ? "Continue in the background" : "Done"}
+        </Button>
+      </div>
+    </Dialog>
   );
 }
 
@@ -147,25 +148,6 @@ export const SendNowDialog = ({ name, id }: Props & { id: string }) => (
     </Outcome>
   </Confirm>
 );
-
-export function EarlierDialog({ name }: Props) {
-  const { since, fields } = usePeriod("24");
-  return (
-    <Confirm
-      title="Send earlier events"
-      label="Send"
-      disabled={!since}
-      order={{ seek: { subscription: name, to: since } }}
-    >
-      <p>
-        Sends the events of its types from this period, also those from before it was added. Any that it has received
-        already, or that still wait, come again, with the same IDs.
-      </p>
-      <Outcome name={name} />
-      {fields}
-    </Confirm>
-  );
-}
 
 const testType = "webhook.test";
 
@@ -248,7 +230,8 @@ export function DeleteDialog({ name }: Props) {
   }
   return (
     <FormDialog title="Delete this endpoint" label="Delete" danger submit={submit}>
-      <p>It receives nothing more, not even the events that are waiting. This cannot be undone.</p>
+      <WaitingNotice name={name} noun="event" tone="warn" outcome="will not be sent" />
+      <p>It receives nothing more. This cannot be undone.</p>
     </FormDialog>
   );
 }

@@ -26,7 +26,6 @@ const invalid: Record<string, string> = {
   event_id: "this is not the ID of an event",
   id: "this is not the ID of an event",
   name: "this endpoint does not exist",
-  "seek.to": "choose a time in the past",
 };
 
 /** The page's words for the API's fields. A name that ends with a dot is followed by a key, and comes first. */
@@ -37,6 +36,7 @@ const names = Object.entries({
   attempted_before: "the end of the period",
   "recover.since": "the start of the period",
   "recover.until": "the end of the period",
+  "recover.event_types": "an event type",
   event_type: "an event type",
   idempotency_key: "the key",
   "subscribe.event_types": "an event type",

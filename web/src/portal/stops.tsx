@@ -1,17 +1,10 @@
 import type { ComponentChildren } from "preact";
-import { api } from "../api/client";
-import { usePart, useQuery } from "../api/query";
-import type { ListDestinationSummariesResponse, SendStatus, Stop, StopCause, WaitCause, Waiting } from "../api/schema";
+import type { SendStatus, Stop, StopCause, WaitCause, Waiting } from "../api/schema";
+import { useSummary } from "../api/summaries";
 import { exactTime, words } from "../lib/format";
 import { Badge, type Tone } from "../ui/Badge";
 import { Notice } from "../ui/states";
 import { failureAndCause, laneErrorText } from "./words";
-
-/** Of all names with a prefix, the prefix itself comes first. */
-export function useSummary(name = "") {
-  const url = name && api(["destinationSummaries"], { name_prefix: name, page_size: 1 });
-  return usePart(useQuery<ListDestinationSummariesResponse>(url))?.destinations[0];
-}
 
 const causes: Partial<Record<StopCause, { state: string; tone: Tone; text: string }>> = {
   ON_HOLD: { state: "On hold", tone: "warn", text: "The provider has paused the endpoint, or closed it." },

@@ -65,6 +65,10 @@ export const laneErrorText = (error: LaneError) =>
   `${failureText(classOf(error))}${/^HTTP_\d+$/.test(error.error_class) ? " to another event" : ""}`;
 
 const absenceTexts: Partial<Record<Fate, string>> = {
+  DELIVERED: "The endpoint accepted it. Its attempts are no longer kept.",
+  FAILED: "It could not be delivered. Its attempts are no longer kept.",
+  EXPIRED: "Its time ran out before it was delivered.",
+  CANCELLED: "It was cancelled before it was delivered.",
   FILTERED_OUT: "The endpoint's filter did not include this event.",
   OTHER_VERSION: "The endpoint gets another version of this event type.",
   WITHDRAWN: "The provider has withdrawn this event.",
@@ -72,12 +76,9 @@ const absenceTexts: Partial<Record<Fate, string>> = {
   CREATED_LATER: "The endpoint was added after this event.",
   SKIPPED: "It was skipped on request.",
   ERASED: "Its content was erased, and it is not sent any more.",
-  NOT_KNOWN: "There is no record of a delivery, and what is still kept does not tell why.",
+  NOT_KNOWN: "There is no record of whether it was delivered.",
 };
 
-/** Why an endpoint has no delivery of an event, and whether it can still get the event. */
-export function absenceText(fate: Fate, entryRemoved: boolean, operates: boolean) {
-  if (!["SWITCHED_OFF", "CREATED_LATER", "SKIPPED"].includes(fate)) return absenceTexts[fate];
-  const remedy = operates ? "While the endpoint is active, “Send earlier events” fetches it." : "";
-  return `${absenceTexts[fate]} ${entryRemoved ? "The event is no longer kept." : remedy}`;
-}
+/** What became of an event of which an endpoint has no listed delivery. */
+export const absenceText = (fate: Fate, entryRemoved: boolean) =>
+  `${absenceTexts[fate] ?? ""}${entryRemoved ? " The event is no longer kept." : ""}`;

@@ -17,9 +17,8 @@ export type Action = {
 
 /** When to use the actions that are easily confused, by their labels. */
 const hints: Record<string, string> = {
-  Recover: "After an outage: sends what has failed or still waits.",
+  Recover: "After an outage, or to fill a gap: sends what was missed, or a period again.",
   "Retry now": "After a repair: sends only what still waits.",
-  "Send earlier events": "To fill a gap: sends all events of a period, delivered or not.",
   Pause: "For maintenance: new events wait until you resume.",
   "Switch off": "When events are not wanted: new ones are skipped.",
 };

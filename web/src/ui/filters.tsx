@@ -2,7 +2,7 @@ import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { api } from "../api/client";
 import { useQuery } from "../api/query";
 import type { SearchNamesResponse } from "../api/schema";
-import { type Count, count, localTime, words, zoneName } from "../lib/format";
+import { count, type Figure, localTime, mayBeAny, words, zoneName } from "../lib/format";
 import { hourMs, presets } from "../lib/periods";
 import { navigate, route, useParams, withParams } from "../lib/router";
 import { useStore } from "../lib/store";
@@ -102,7 +102,7 @@ export function SelectFilter({ param, all, values }: { param: string; all: strin
   );
 }
 
-type TabsProps = { param: string; options: Record<string, string>; counts?: Record<string, Count> };
+type TabsProps = { param: string; options: Record<string, string>; counts?: Record<string, Figure> };
 
 export function Tabs({ param, options, counts = {} }: TabsProps) {
   const current = useParams()[param] ?? "";
@@ -111,7 +111,7 @@ export function Tabs({ param, options, counts = {} }: TabsProps) {
       {Object.entries(options).map(([value, text]) => (
         <a key={value} href={withParams({ [param]: value })} aria-current={value === current}>
           {text}
-          {Number(counts[value]) > 0 && <strong>{count(counts[value])}</strong>}
+          {mayBeAny(counts[value]) && <strong>{count(counts[value])}</strong>}
         </a>
       ))}
     </div>

@@ -1,6 +1,6 @@
 import type { ComponentChildren } from "preact";
 import { useLayoutEffect } from "preact/hooks";
-import { type Count, count, words } from "../lib/format";
+import { count, type Figure, words } from "../lib/format";
 import { link } from "../lib/router";
 
 type HeaderProps = {
@@ -68,7 +68,7 @@ export function Facts({ of }: { of: Record<string, ComponentChildren> }) {
   );
 }
 
-export function Stat({ label, value, note, href }: { label: string; value: Count; note?: string; href?: string }) {
+export function Stat({ label, value, note, href }: { label: string; value: Figure; note?: string; href?: string }) {
   const Tag = href ? "a" : "div";
   return (
     <Tag class="card stat" href={href}>

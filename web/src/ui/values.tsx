@@ -1,6 +1,6 @@
 import { useMemo, useRef, useState } from "preact/hooks";
 import namespacedCommands from "../generated/commands.json";
-import { bytes, type Count, count, exactTime, relativeTime, sentence, shortId } from "../lib/format";
+import { bytes, count, exactTime, type Figure, mayBeAny, relativeTime, sentence, shortId } from "../lib/format";
 import { asHex, asText, fromBase64, indentJson } from "../lib/payload";
 import { laneLink, laneName, link } from "../lib/router";
 import { chosenNamespace } from "../shell/namespace";
@@ -35,7 +35,7 @@ function inChosenNamespace(code: string): string {
   return chosenNamespace && onObjects && !named ? `${code} --namespace ${chosenNamespace}` : code;
 }
 
-export const Amount = ({ of }: { of: Count }) => <span class={Number(of) ? "" : "muted"}>{count(of)}</span>;
+export const Amount = ({ of }: { of: Figure }) => <span class={mayBeAny(of) ? "" : "muted"}>{count(of)}</span>;
 export const LaneLink = ({ name }: { name: string }) => <a href={laneLink(name)}>{laneName(name)}</a>;
 
 export function MessageLink({ id, note }: { id: string; note?: string }) {
