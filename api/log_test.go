@@ -70,7 +70,7 @@ func TestLogCommandNumbers(t *testing.T) {
 			"raise_version": 15, "publish": 16, "lease": 17, "settle": 18, "own": 19, "relay": 20, "save_relay": 21,
 			"advance_health": 38, "report_health": 39, "wake_relay": 40, "reset_clock": 41,
 			"trim_entries": 22, "hold_entries": 23, "note_consumers": 24, "drop_payloads": 25, "remove_versions": 26,
-			"erase_definitions": 27, "reencrypt": 42, "tally_messages": 43, "set_pauses": 44, "withdraw": 45,
+			"erase_definitions": 27, "reencrypt": 42, "tally_messages": 43, "set_pauses": 44, "withdraw": 45, "forget_fates": 46,
 		}},
 		{(&logv1.CatalogCommand{}).ProtoReflect().Descriptor(), map[protoreflect.Name]protoreflect.FieldNumber{
 			"found_cluster": 1, "apply_destination": 2, "delete_destination": 3, "create_namespace": 4, "register_node": 5, "set_node_state": 6,

@@ -24,6 +24,8 @@ import (
 var mayBeIgnored = map[protoreflect.FullName]bool{
 	// Release 0.14 fills in no such ID. A file that has one is applied there as that release applies any file.
 	"sealane.v1.Destination.namespace_creation_id": true,
+	// It is output only, and is in a request only when a status that was read is applied again.
+	"sealane.v1.Subscription.waiting": true,
 }
 
 // TestNewFieldsAreListed builds, for each RPC of the last release, one request for each field and enum value that it

@@ -342,7 +342,7 @@ func (s session) subscription(name string) map[string]any {
 	var subscription map[string]any
 	must(s.t, json.Unmarshal([]byte(s.cli("subscription", "get", name)), &subscription))
 	for _, field := range []string{
-		"lag_seconds", "status", "blocked", "consumer_count", "oldest_unsettled_seconds", "consumers", "status_reason",
+		"lag_seconds", "waiting", "status", "blocked", "consumer_count", "oldest_unsettled_seconds", "consumers", "status_reason",
 	} {
 		delete(subscription, field)
 	}
