@@ -3,6 +3,7 @@ package shard
 import (
 	"fmt"
 
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/shard/command"
 	"github.com/sealane/sealane/shard/internal/control"
 	"github.com/sealane/sealane/shard/record"
@@ -68,6 +69,9 @@ func (t *tx) apply(c command.Command) (command.Result, error) {
 	case *command.Trim:
 		return t.Trim(c)
 	case *command.Tick:
+		if t.Follows(rules.TicksEndRestoredHolds) {
+			return command.Result{}, t.EndRestoredHold()
+		}
 		return command.Result{}, nil
 	case *command.RaiseVersion:
 		return t.RaiseVersion(c)

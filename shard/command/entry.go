@@ -48,7 +48,7 @@ func (r Result) Err() error {
 	return r.Rejected
 }
 
-// Tick moves the shard clock and nothing else.
+// Tick moves the shard clock. In a restored shard it also says that the cluster is resumed.
 type Tick struct{}
 
 // RaiseVersion makes the shard apply every later command, also those of the same entry, by the rules of version To. If

@@ -13,8 +13,8 @@ type EventPage struct {
 	Through uint64       // the last offset that was examined
 	Last    bool         // the walk ends with this page
 	Cut     bool         // it ends early, because a dry run has used up its time
-	// Batch names the subscription and the lane. It has a copy of each event to send, unless the lane's shard has the
-	// partition.
+	// Batch names the subscription and the lane. It has a copy of each event to send, unless the message can share
+	// the entry's payload.
 	Batch *Relay
 }
 

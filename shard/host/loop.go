@@ -326,6 +326,9 @@ func (h *Host) beginTerm(term uint64) {
 	h.timers.start()
 	h.trimmer.PassSoon()
 	h.evictAt = h.mono + evictEvery
+	if meta.Holds.Restored { // a Host leads only after the resume, of which the state does not know yet
+		h.timers.log.proposeInTerm([]command.Command{&command.Tick{}}, func([]command.Result, error) {})
+	}
 }
 
 // endTerm stops leading. It releases the claims that are not yet admitted and the unused connections. Requests in

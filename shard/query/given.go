@@ -82,7 +82,8 @@ func HolderOfKey(r record.Reader, name record.Part, orderingKey, key string) (h 
 	entryKey := record.KeyInPartition(p, nil, record.KeyEntryDedup).Text(orderingKey).Text(key)
 	first, err := record.GetRecord(r, entryKey, record.DecodePublished)
 	if first != nil {
-		h.Appended, h.Until = first.EventID(name), first.Until
+		h.Appended = first.EventID(name)
+		h.Until = first.Until
 	}
 	return h, err
 }

@@ -67,6 +67,7 @@ type Feed struct {
 	Destination catalog.Version
 
 	set       *Set
+	owned     bool // by its destination
 	withdrawn record.Withdrawals
 	lanes     map[uint32]*lane // by slot
 }
@@ -93,7 +94,7 @@ func (s *Set) Open(sh *group.Shard, name record.Part) (*Feed, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &Feed{View: v, Partition: p, set: s, lanes: map[uint32]*lane{}}
+	f := &Feed{View: v, Partition: p, set: s, owned: definition.Owned, lanes: map[uint32]*lane{}}
 	if f.Course, err = record.NewCourse(v.State, c, &definition.Filter, 0); err != nil {
 		return nil, err
 	}

@@ -35,7 +35,8 @@ func (s *Set) FindEvents(step *command.ControlStep, op *record.OperationRecord, 
 	w := &walk{ControlStep: step, page: &command.EventPage{Leg: uint32(leg), Through: in.Through}}
 	step.Events = w.page
 	if step.DryRun && op.Steps > 1 && here.Now.Sub(op.FirstAt) > 2*record.DryRunTime {
-		w.page.Last, w.page.Cut = true, true
+		w.page.Last = true
+		w.page.Cut = true
 		return nil
 	}
 	groups := s.reader.Groups()
@@ -45,15 +46,16 @@ func (s *Set) FindEvents(step *command.ControlStep, op *record.OperationRecord, 
 		var f *Feed
 		if f, err = s.Open(groups.ShardOfSlot(&v, in.Partition), name); err == nil {
 			w.page.Batch = &command.Relay{Part: name, Destination: step.Selection.Destination, Slot: slot}
-			err = w.scan(f, max(after, in.After), f.View.Shard == here.Shard)
+			local := f.owned && f.Destination.Home != "" && f.View.Shard == here.Shard
+			err = w.scan(f, max(after, in.After), local)
 		}
 	}
 	w.page.Last = leg == legs-1 && w.page.Through == in.Through
 	return UnlessGone(err)
 }
 
-// scan adds the events after an offset to the page, and ends the page early once it is full. local says that the lane's
-// shard has the entries.
+// scan adds the events after an offset to the page, and ends the page early once it is full. local says that the
+// messages can share the payloads of their entries, as those of the relay do.
 func (w *walk) scan(f *Feed, after uint64, local bool) error {
 	page, scanned := w.page, 0
 	return f.Partition.ScanEntries(f.View.State, after, func(e *record.StreamEntry) (bool, error) {

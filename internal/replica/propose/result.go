@@ -93,7 +93,8 @@ func shardResult(kind record.Kind, m *peerv1.CommandResult) (any, error) {
 	if b := in.GetOperation(); len(b) > 0 {
 		var step forwardedStep
 		err := json.Unmarshal(b, &step)
-		r.Operation, r.Page = step.OperationRecord, step.Page
+		r.Operation = step.OperationRecord
+		r.Page = step.Page
 		if err != nil {
 			return nil, fmt.Errorf("record of an operation: %w", err)
 		}

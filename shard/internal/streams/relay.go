@@ -233,7 +233,6 @@ func adjustMark(m *record.RelayMark, c *command.Relay, restores int) {
 		}
 		m.Offset = min(m.Offset, head)
 		m.Highest = min(m.Highest, head)
-		m.Listed = min(m.Listed, head)
 		if m.Seeks != c.Seeks {
 			m.Offset = 0
 			m.Seeks = c.Seeks
