@@ -58,7 +58,8 @@ type Published struct {
 	Deduplicated bool
 	// IdempotencyKey is the key that was used.
 	IdempotencyKey string
-	// EventID is the event's permanent name, which its receivers and message listings show. A delayed publish has it too.
+	// EventID is the event's permanent name, which its receivers and message listings show.
+	// A delayed publish has it too.
 	EventID string
 	// Warning describes a probable mistake, such as an event type that is not in the platform's catalog.
 	Warning string

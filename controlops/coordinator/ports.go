@@ -30,8 +30,8 @@ type Shards interface {
 	// log; proposing it again is harmless.
 	Step(ctx context.Context, number uint16, c *command.ControlStep) (command.Result, error)
 	// Feed completes a step of a recover: it limits the page to what the shard's lanes can send soon, and adds the
-	// events from their streams. slots are the destination's in that shard. fed has the generations of earlier steps that
-	// may not have been sent yet, and unsent those that have not. If the step must wait, ready is false.
+	// events from their streams. slots are the destination's in that shard. fed has the generations of earlier steps
+	// that may not have been sent yet, and unsent those that have not. If the step must wait, ready is false.
 	Feed(
 		ctx context.Context, number uint16, slots []uint32, c *command.ControlStep, fed []record.Ref,
 	) (unsent []record.Ref, ready bool, err error)

@@ -79,7 +79,8 @@ type Event struct {
 // entry. Of several versions, any target but a stream gets the oldest.
 func (r *Request) SetEvent(e *record.OfEvent, ofEntry bool, publishedAt policy.Time) {
 	r.Event = Event{
-		Paired: ofEntry && !e.Whole, Payload: r.Payload, Parts: e.Parts, Originals: e.Originals, PublishedAt: publishedAt,
+		Paired: ofEntry && !e.Whole, Payload: r.Payload, Parts: e.Parts,
+		Originals: e.Originals, PublishedAt: publishedAt,
 	}
 	if len(e.Parts) > 0 {
 		r.Payload = r.Payload[:e.Parts[0].Bytes]

@@ -383,8 +383,8 @@ const (
 	// and bounds the time of a dry run.
 	RecoverByEvents Rule = 15
 
-	// TicksEndRestoredHolds lets lifetimes run from the resume of a restored cluster. Earlier versions hold them until the
-	// shard's first attempt or expiry.
+	// TicksEndRestoredHolds lets lifetimes run from the resume of a restored cluster. Earlier versions hold them until
+	// the shard's first attempt or expiry.
 	TicksEndRestoredHolds Rule = 15
 
 	// OutagesMakeDeadLetters exports and selects as a dead letter what a destination's lifetime has ended.

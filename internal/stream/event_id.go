@@ -13,8 +13,8 @@ import (
 const EventIDPrefix = "evt_"
 
 // EventID is the permanent name of an entry. It is computed from data that the entry and each of its messages already
-// have, so only one from NewGivenID is stored. Offsets repeat when a stream's name is reused, and after a restore before apply version
-// 10, so the ID also includes the nanosecond at which the entry was published.
+// have, so only one from NewGivenID is stored. Offsets repeat when a stream's name is reused, and after a restore
+// before apply version 10, so the ID also includes the nanosecond at which the entry was published.
 //
 // Its parts are that time, the partition, the offset, and a hash of these with the namespace and the stream's internal
 // name (see Key). The layout must never change: receivers store the IDs, and a retry after an upgrade must send the

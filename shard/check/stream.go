@@ -55,7 +55,8 @@ func (c *checker) givenID(k, v []byte) {
 	offset, err := record.DecodeGivenOffset(v)
 	if !c.unreadable(err) && len(k) > 5 {
 		p := &record.Partition{ID: record.Uint32At(k[1:])}
-		if e := c.read(query.StoredEntry(p, c.r, *offset)); e != nil && bytes.Equal(k, record.GivenKey(nil, p, e.Given)) {
+		e := c.read(query.StoredEntry(p, c.r, *offset))
+		if e != nil && bytes.Equal(k, record.GivenKey(nil, p, e.Given)) {
 			return
 		}
 	}

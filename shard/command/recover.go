@@ -5,8 +5,8 @@ import (
 	"github.com/sealane/sealane/shard/record"
 )
 
-// EventPage is a part of a recover's walk through the streams of its destination. The walk has one leg for each range in
-// ControlStep.Missed and each of the shard's slots. From apply version 15.
+// EventPage is a part of a recover's walk through the streams of its destination. The walk has one leg for each range
+// in ControlStep.Missed and each of the shard's slots. From apply version 15.
 type EventPage struct {
 	Leg     uint32
 	Found   []FoundEvent // in the order of their offsets
@@ -47,8 +47,8 @@ func (c *ControlStep) WalksStreams() bool {
 	return c.Action == record.ActionRecover && len(c.Missed) > 0
 }
 
-// ForgetFates removes up to record.MaxTrim of the fates that a lane keeps of a subscription's entries through an offset.
-// Its proposer has seen that the stream no longer has them.
+// ForgetFates removes up to record.MaxTrim of the fates that a lane keeps of a subscription's entries through an
+// offset. Its proposer has seen that the stream no longer has them.
 type ForgetFates struct {
 	record.Part
 	Lane    record.LaneID

@@ -30,7 +30,7 @@ type ErasureSearch struct {
 	Attribute record.Attribute // zero in a search for copies alone
 	Originals map[stream.Originals]bool
 	Events    []stream.EventID // those of Originals
-	Streams   []string         // if set, only these streams and the messages that were made of their entries are searched
+	Streams   []string         // if set, only these streams and the messages of their entries are searched
 	After     []byte           // the cursor; empty for the first page
 
 	Matches []ErasureMatch
@@ -86,7 +86,8 @@ func (s *ErasureSearch) hasEntry(r record.Reader, p *record.Partition, e *record
 	_ = json.Unmarshal(e.Payload, &export) // what is no export names no original
 	return slices.Contains(export.Attributes, s.Attribute) || s.Originals[stream.Original(export.MessageID)] ||
 		slices.ContainsFunc(s.Events, func(id stream.EventID) bool {
-			return id.PublishedAt() <= e.At && id.Entry().String() == export.Entry && id.BelongsToName(s.Namespace, export.Stream)
+			return id.PublishedAt() <= e.At && id.Entry().String() == export.Entry &&
+				id.BelongsToName(s.Namespace, export.Stream)
 		}), nil
 }
 

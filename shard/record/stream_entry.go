@@ -129,7 +129,8 @@ func (d *Decoder) Entry() StreamEntry {
 	v.ErasedAt = policy.Time(d.optionalUint(tagErased, uint64(policy.MaxTime)))
 	v.ExpireAt = policy.Time(d.optionalUint(tagEntryExpireAt, uint64(policy.MaxTime)))
 	v.Versions = d.optionalTexts(tagWholeVersions)
-	if v.Whole = v.Versions != nil; !v.Whole {
+	v.Whole = v.Versions != nil
+	if !v.Whole {
 		v.Versions = d.optionalTexts(tagVersions)
 	}
 	v.Repeated = d.optionalBool(tagRepeated)

@@ -73,8 +73,8 @@ type Partition struct {
 
 	Day OpenDay // from apply version 12
 
-	// Delays is set by the first delayed publish, and Paired by the first entry of a pair. Other partitions are spared the
-	// reads that those need. From apply version 14.
+	// Delays is set by the first delayed publish, and Paired by the first entry of a pair. Other partitions are spared
+	// the reads that those need. From apply version 14.
 	Delays, Paired bool
 	HasCopies      bool // set by the first entry with Originals
 

@@ -14,8 +14,8 @@ import (
 // fateRounds is how many rounds lie between two searches for old fates.
 const fateRounds = 60
 
-// removeFates removes what the lanes of a shard keep of entries that have left their streams. A stream may be in another
-// shard, so the shard cannot tell that by itself.
+// removeFates removes what the lanes of a shard keep of entries that have left their streams. A stream may be in
+// another shard, so the shard cannot tell that by itself.
 func (c *cleaner) removeFates(ctx context.Context, number uint16) error {
 	var oldest []command.ForgetFates
 	err := c.view(ctx, number, func(r record.Reader, _ policy.Time) (err error) {

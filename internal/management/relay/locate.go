@@ -14,7 +14,8 @@ import (
 // kind, so it is looked up again for entries with several versions.
 func (f *fanOut) locate(ctx context.Context, lookup *definitions.Lookup, s *subscriber) error {
 	hasVersions := func(e *record.StreamEntry) bool { return len(e.Parts) > 0 }
-	if s.shards != nil && (s.local || !slices.ContainsFunc(s.queue[:min(len(s.queue), command.MaxRelay)], hasVersions)) {
+	next := s.queue[:min(len(s.queue), command.MaxRelay)]
+	if s.shards != nil && (s.local || !slices.ContainsFunc(next, hasVersions)) {
 		return nil
 	}
 	d, err := lookup.Destination(ctx, f.part.Namespace, s.destination)

@@ -192,8 +192,8 @@ func (f *fanOut) newRound(state record.Reader, s *subscriber, most int) (*round,
 	return r, nil
 }
 
-// markWithdrawn tells the lanes which of the round's entries are withdrawn. A lane in a shard that the namespace has got
-// since the withdrawal does not know of it.
+// markWithdrawn tells the lanes which of the round's entries are withdrawn. A lane in a shard that the namespace has
+// got since the withdrawal does not know of it.
 func (r *round) markWithdrawn(withdrawn record.Withdrawals) {
 	for _, e := range r.s.queue[:r.entries] {
 		for i := 0; i < len(r.batches) && withdrawn.Have(e); i++ {

@@ -72,7 +72,8 @@ type Feed struct {
 	lanes     map[uint32]*lane // by slot
 }
 
-// lane is what one lane knows of a feed. A lane that does not exist, like that of an event_store subscription, has ID 0.
+// lane is what one lane knows of a feed.
+// A lane that does not exist, like that of an event_store subscription, has ID 0.
 type lane struct {
 	record.LaneRecord
 	state record.Reader

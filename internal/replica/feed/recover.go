@@ -10,7 +10,8 @@ import (
 	"github.com/sealane/sealane/shard/record"
 )
 
-// A page of a recover's walk examines at most pageScan entries, and carries at most pageBytes unless one entry is larger.
+// A page of a recover's walk examines at most pageScan entries, and carries at most pageBytes
+// unless one entry is larger.
 const (
 	pageScan  = 20_000
 	pageBytes = 192 << 10
@@ -62,7 +63,8 @@ func (w *walk) scan(f *Feed, after uint64, local bool) error {
 		if e.Offset > page.Through {
 			return false, nil
 		}
-		if scanned++; scanned > pageScan || len(page.Found) >= int(w.Max) || w.bytes > 0 && w.bytes+e.Size() > pageBytes {
+		scanned++
+		if scanned > pageScan || len(page.Found) >= int(w.Max) || w.bytes > 0 && w.bytes+e.Size() > pageBytes {
 			page.Through = e.Offset - 1
 			return false, nil
 		}

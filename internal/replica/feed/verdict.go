@@ -56,7 +56,8 @@ func (f *Feed) Judge(e *record.StreamEntry) (v Verdict, err error) {
 	}
 	v.Had = v.Delivered || given > v.Fate.Undelivered+v.Undelivered
 	if c.Type == stream.EventStore && v.Known && !v.Had {
-		// Only its position is stored, so the filter that it has read a listed entry with is taken to be the present one.
+		// Only its position is stored, so the filter that it has read a listed entry with is taken to be
+		// the present one.
 		v.Had = e.Offset > c.Origin && e.Offset <= c.Position(f.Partition) && f.Takes(e)
 	}
 	v.Waits, err = f.waitsIn(l, e)

@@ -59,8 +59,8 @@ func (gs *Set) StartHosts() error {
 	return nil
 }
 
-// lead makes the shard's Host start delivering for a leadership term. While Hosts are held, or the replica is still being
-// opened, it only remembers the term.
+// lead makes the shard's Host start delivering for a leadership term. While Hosts are held, or the replica is still
+// being opened, it only remembers the term.
 func (r *Replica) lead(term uint64) {
 	r.leadership.Lock()
 	defer r.leadership.Unlock()

@@ -181,8 +181,8 @@ func repeatsOlder(next *catalog.Destination, c *change, base *editBase, given *s
 	return len(written)+len(omitted)+len(except(last.Written, next.Written)) == 0
 }
 
-// repeatsOlderChoice reports whether an older version's opt_in is the requested one, plus what the filter names. Release
-// 0.14 added those names to the list.
+// repeatsOlderChoice reports whether an older version's opt_in is the requested one, plus what the filter names.
+// Release 0.14 added those names to the list.
 func repeatsOlderChoice(to *sealanev1.Subscribe, last *catalog.Destination) bool {
 	if len(last.Given) > 0 || last.Subscribe == nil {
 		return false

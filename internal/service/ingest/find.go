@@ -131,8 +131,8 @@ func inStream(id stream.EventID) error {
 	return record.ErrAlreadyTerminal.With("state", "%s: it was appended as the event %s", record.StateDelivered, id)
 }
 
-// findMessage parses a message ID, finds the message's shard, and checks that the message is in the caller's namespace. A
-// message never changes its namespace, so a stale read is enough.
+// findMessage parses a message ID, finds the message's shard, and checks that the message is in the caller's namespace.
+// A message never changes its namespace, so a stale read is enough.
 func (s *Service) findMessage(ctx context.Context, text string) (record.MessageID, *group.Shard, error) {
 	id, err := request.MessageID("id", text)
 	if err != nil {

@@ -49,7 +49,8 @@ func (s *Service) cancelWork(ctx context.Context, m *sealanev1.CreateOperationRe
 	return r.Err()
 }
 
-// findCancelled sets the destination of a cancellation, which for a consumer group or a stream is the name of its lanes.
+// findCancelled sets the destination of a cancellation, which for a consumer group or a stream is
+// the name of its lanes.
 func (s *Service) findCancelled(ctx context.Context, p *sealanev1.CancelMessages, w *controlops.Work) error {
 	if stream.IsKey(w.Destination) {
 		return s.checkGroup(ctx, w)

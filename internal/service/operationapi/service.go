@@ -100,7 +100,8 @@ func (s *Service) create(ctx context.Context, m *sealanev1.CreateOperationReques
 	}
 	if w.Filter.EventType != "" && s.upgrader.Available(rules.WholeEvents) {
 		s.groups.Control.CatchUp(ctx)
-		if w.OtherVersions, err = s.definitions.OtherVersions(strings.ReplaceAll(w.Filter.EventType, " ", ",")); err != nil {
+		patterns := strings.ReplaceAll(w.Filter.EventType, " ", ",")
+		if w.OtherVersions, err = s.definitions.OtherVersions(patterns); err != nil {
 			return nil, err
 		}
 	}

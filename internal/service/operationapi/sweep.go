@@ -36,7 +36,8 @@ func sweepOf(m *sealanev1.CreateOperationRequest) sweepScope {
 // noDestination refuses a sweep that also names a destination, a subscription or a message.
 func (r *workReader) noDestination(named string) {
 	if named != "" {
-		r.Fail(r.field("all_destinations"), "and all_namespaces exclude a destination, a subscription, a stream and a message")
+		r.Fail(r.field("all_destinations"),
+			"and all_namespaces exclude a destination, a subscription, a stream and a message")
 	}
 }
 

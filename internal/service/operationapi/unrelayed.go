@@ -109,6 +109,8 @@ func unrelayedRange(f *feed.Feed, preview *controlops.Work) (command.Missed, err
 
 func cancels(w *controlops.Work, e *record.StreamEntry) bool {
 	f := &w.Filter
-	selected := record.Skip{EventType: w.EventTypes(), After: f.FailedAfter, Before: f.FailedBefore, Withdraws: w.Withdraws}
+	selected := record.Skip{
+		EventType: w.EventTypes(), After: f.FailedAfter, Before: f.FailedBefore, Withdraws: w.Withdraws,
+	}
 	return selected.Matches(e.Publication(), e.At)
 }

@@ -296,9 +296,11 @@ func sameMessage(now, last *sealanev1.Message) bool {
 		return false
 	}
 	payload, versions := last.Payload, last.Versions
-	last.Payload, last.Versions = now.Payload, now.Versions
+	last.Payload = now.Payload
+	last.Versions = now.Versions
 	same := proto.Equal(now, last)
-	last.Payload, last.Versions = payload, versions
+	last.Payload = payload
+	last.Versions = versions
 	return same
 }
 

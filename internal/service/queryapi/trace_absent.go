@@ -153,7 +153,8 @@ func (a *absence) explainNotSent() {
 	case a.Fate.Ended != record.StateUnspecified:
 		a.is(sealanev1.Fate_CANCELLED, "It was cancelled."+removed, a.remedy())
 	case a.Skip != nil && a.Skip.OperationID != "":
-		a.is(sealanev1.Fate_SKIPPED, "It was skipped by the operation %s.", convert.PublicOperationID(a.Skip.OperationID))
+		a.is(sealanev1.Fate_SKIPPED, "It was skipped by the operation %s.",
+			convert.PublicOperationID(a.Skip.OperationID))
 	case a.Skip != nil || ended:
 		a.is(sealanev1.Fate_SKIPPED, "It was cancelled or withdrawn while it waited in the stream.")
 	case !a.entry.SelectedBy(a.feed.Filter):

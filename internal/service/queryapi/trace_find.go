@@ -58,8 +58,8 @@ func (t *tracer) streams(from string) (found []catalog.Version, err error) {
 	return found, nil
 }
 
-// readEvent reads an event's entry and what the subscriptions know of it. It returns nil for an event of no stream that the
-// namespace has, and for one with a given ID whose position is not known.
+// readEvent reads an event's entry and what the subscriptions know of it. It returns nil for an event of no stream that
+// the namespace has, and for one with a given ID whose position is not known.
 func (t *tracer) readEvent(feeds *feed.Set, id stream.EventID) (*tracedEvent, error) {
 	of, found, err := catalog.StreamOfEvent(t.groups.ControlState(), t.namespace, id)
 	if err != nil || !found {

@@ -80,7 +80,8 @@ func (s *Streams) GetEntry(ctx context.Context, m *sealanev1.GetEntryRequest) (*
 		out.MessagesCapped = out.MessagesCapped || parts[i].MessagesCapped
 	}
 	if id.IsGiven() && len(out.Messages) == 0 {
-		return nil, noSuchEntry("is of an event that is not in the stream: it is still delayed, was cancelled, or was trimmed")
+		return nil, noSuchEntry("is of an event that is not in the stream: " +
+			"it is still delayed, was cancelled, or was trimmed")
 	} else if id.IsGiven() {
 		return out, nil
 	}

@@ -230,7 +230,8 @@ func (l *entryLister) respond(page []listedEntry) *sealanev1.ListEntriesResponse
 		} else if e.lacksPayload() {
 			continue
 		}
-		out.Entries = append(out.Entries, convert.EntryOf(l.stream.Part(e.part.number), e.StreamEntry, e.part.withdrawn))
+		out.Entries = append(out.Entries,
+			convert.EntryOf(l.stream.Part(e.part.number), e.StreamEntry, e.part.withdrawn))
 	}
 	var edges []byte
 	more := false

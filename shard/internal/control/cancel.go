@@ -13,8 +13,8 @@ import (
 // in flight while the walk passes its place, and wait for a retry at an earlier place afterwards. The walk is therefore
 // repeated until it finds nothing more. What is in flight or UNCERTAIN at the end is counted as outstanding.
 //
-// The part of a withdrawal leaves nothing. It first walks the open attempts, whose generations it marks so that a failure
-// ends them, and then the UNKNOWN attempts, whose generations it ends at once.
+// The part of a withdrawal leaves nothing. It first walks the open attempts, whose generations it marks so that a
+// failure ends them, and then the UNKNOWN attempts, whose generations it ends at once.
 
 // cancelScan bounds the messages that one page examines.
 const cancelScan = 1024

@@ -21,7 +21,8 @@ const entriesPerItem = record.MaxControlScan / record.MaxControlPage
 func (p *Page) skipThrough(offset uint64) record.Skip {
 	s := &p.Selection
 	return record.Skip{
-		Through: offset, EventType: p.EventTypes(), After: s.FailedAfter, Before: s.FailedBefore, Withdraws: p.Withdraws,
+		Through: offset, EventType: p.EventTypes(), After: s.FailedAfter, Before: s.FailedBefore,
+		Withdraws: p.Withdraws,
 	}
 }
 

@@ -88,7 +88,8 @@ func (r *recovery) resend(
 	batch.SeekID = r.p.OperationID
 	batch.SeekParty = r.p.Party
 	batch.SoughtAt = max(r.p.op.FirstAt, found.At)
-	if i := slices.IndexFunc(batch.Entries, func(e record.StreamEntry) bool { return e.Offset == found.Offset }); i >= 0 {
+	i := slices.IndexFunc(batch.Entries, func(e record.StreamEntry) bool { return e.Offset == found.Offset })
+	if i >= 0 {
 		batch.Entries = batch.Entries[i : i+1]
 	} else {
 		batch.Offsets = []uint64{found.Offset}
@@ -119,8 +120,8 @@ func (r *recovery) resend(
 	return true, nil, r.restoreOrder(m)
 }
 
-// sendEarlier sends the queued messages that have an event's ordering key and are older. It reports whether none is left
-// and the page has room for the event.
+// sendEarlier sends the queued messages that have an event's ordering key and are older. It reports whether none is
+// left and the page has room for the event.
 func (r *recovery) sendEarlier(found command.FoundEvent) (sent bool, err error) {
 	part := append(record.ReplayQueuePrefix(r.key), streams.RecoverQueuePart(record.OrderHash(found.OrderingKey))...)
 	end := append(slices.Clip(part), eventPlace(found.At, found.Offset)...)

@@ -38,7 +38,8 @@ func (t *Tx) Withdraw(c *command.Withdraw) (command.Result, error) {
 		return old.Namespace != w.Namespace || replaces(&w, &old)
 	}), w)
 	all.Sort()
-	own := slices.DeleteFunc(slices.Clone(all), func(old record.Withdrawal) bool { return old.ByCustomer != w.ByCustomer })
+	otherSide := func(old record.Withdrawal) bool { return old.ByCustomer != w.ByCustomer }
+	own := slices.DeleteFunc(slices.Clone(all), otherSide)
 	if len(record.EncodeWithdrawals(own)) > maxWithdrawalBytes {
 		return command.Result{Rejected: record.ErrInvalidArgument.With("include_held", "%d withdrawals are stored, "+
 			"which is the limit; undo the old ones, whose events are gone", len(own)-1)}, nil

@@ -16,7 +16,8 @@ import (
 // future deliver_at is a scheduled message of the stream's own definition, in a lane beside its partition. Cancelling,
 // rescheduling, pauses and ordering keys work as for any message. When the message is due, the command that admits it
 // also appends the entry and records the outcome. No attempt is ever open, so none can become UNKNOWN, and the entry is
-// appended once. The event gets its ID with the publish, so the ID is the same whenever and wherever the entry is appended.
+// appended once. The event gets its ID with the publish, so the ID is the same whenever and wherever
+// the entry is appended.
 
 // submitOfDelayed returns the message that a publish becomes if it is delayed, without an ID.
 func submitOfDelayed(c *command.Publish) *command.Submit {

@@ -11,7 +11,9 @@ import (
 
 // overtake moves the cursors of the groups that a trim has passed, and returns how many of the removed entries were
 // unread. gone has the outlines of those entries.
-func (t *Tx) overtake(p *record.Partition, c *command.TrimEntries, gone []*record.StreamEntry) (dropped uint64, err error) {
+func (t *Tx) overtake(
+	p *record.Partition, c *command.TrimEntries, gone []*record.StreamEntry,
+) (dropped uint64, err error) {
 	if c.OvertakeAll {
 		return t.overtakeAll(p, gone)
 	}

@@ -24,7 +24,8 @@ This cannot be undone: afterwards older binaries refuse the data directories and
 	var o operations.Flags
 	var dryRun bool
 	c := &cobra.Command{
-		Use: "upgrade (--reason TEXT | --dry-run)", Short: "Finish an upgrade that is held", Long: long, Args: cli.Args(),
+		Use: "upgrade (--reason TEXT | --dry-run)", Short: "Finish an upgrade that is held",
+		Long: long, Args: cli.Args(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			err := a.Call(cmd, func(ctx context.Context, c *client.Client) error {
 				resp, err := c.Cluster().GetCluster(ctx, &sealanev1.GetClusterRequest{PreviewUpgrade: dryRun})

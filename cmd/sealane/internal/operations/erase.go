@@ -79,7 +79,8 @@ func (e *erasure) inAllNamespaces(ctx context.Context, c *client.Client, req *se
 	return err
 }
 
-// run runs one operation after another in a namespace, until the search for an attribute or for copies has reached its end.
+// run runs one operation after another in a namespace, until the search for an attribute or for copies has
+// reached its end.
 func (e *erasure) run(ctx context.Context, c *client.Client, req *sealanev1.CreateOperationRequest) error {
 	req.OperationId = e.id
 	req.GetErase().PageToken = ""

@@ -142,7 +142,8 @@ func printDelivery(a *cli.App, d *client.Delivery) error {
 	if a.JSON() {
 		return a.PrintLine(d)
 	}
-	_, err := fmt.Fprintln(a.Out, d.GetEntryId(), cli.Printable(typeText(d.GetEventType(), d.GetVersions(), d.GetWithdrawn())),
+	eventType := typeText(d.GetEventType(), d.GetVersions(), d.GetWithdrawn())
+	_, err := fmt.Fprintln(a.Out, d.GetEntryId(), cli.Printable(eventType),
 		payloadText(d.GetPayload()))
 	return err
 }
