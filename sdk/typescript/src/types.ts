@@ -730,7 +730,7 @@ export interface CountDeadLettersQuery {
   "filter.reason"?: "REASON_UNSPECIFIED" | "PUBLISHED" | "EVIDENCE" | "PERMANENT_FAILURE" | "EXHAUSTED" | "UNCERTAINTY_GIVEN_UP" | "OPERATOR_GAVE_UP" | "LANE_CLOSED" | "EXPIRE_AT" | "LIFETIME" | "CANCELLED" | "RESCHEDULED" | "REPLAYED" | "DISCARDED" | "ERASED";
   /** Only those of the row with this DeadLetterGroup.selector. Other fields may narrow it, but not contradict it. */
   "filter.selector"?: string;
-  /** DEAD_LETTERED or EXPIRED. Unset: DEAD_LETTERED, and for abandon_export both. - STATE_UNSPECIFIED: Not stated; never stored. - SCHEDULED: Waits for its first attempt. - IN_FLIGHT: An attempt is admitted and has no outcome yet. - RETRY_WAIT: Every attempt ended NOT_PUBLISHED or RECEIVER_ERROR; another one is due later. - UNCERTAIN: At least one attempt is UNKNOWN. Only evidence or an operator ends this state, never the passing of time. - DELIVERED: Terminal: an attempt was published, and evidence says so. - DEAD_LETTERED: Terminal: failed for good; there is a dead letter. - CANCELLED: Terminal: cancelled while no attempt was in flight or unknown. - EXPIRED: Terminal: expire_at or the lifetime passed. - SUPERSEDED: Terminal: a reschedule made the next generation. */
+  /** DEAD_LETTERED or EXPIRED. Unset: DEAD_LETTERED, and for abandon_export both. What a destination's lifetime has ended is selected by either. - STATE_UNSPECIFIED: Not stated; never stored. - SCHEDULED: Waits for its first attempt. - IN_FLIGHT: An attempt is admitted and has no outcome yet. - RETRY_WAIT: Every attempt ended NOT_PUBLISHED or RECEIVER_ERROR; another one is due later. - UNCERTAIN: At least one attempt is UNKNOWN. Only evidence or an operator ends this state, never the passing of time. - DELIVERED: Terminal: an attempt was published, and evidence says so. - DEAD_LETTERED: Terminal: failed for good; there is a dead letter. - CANCELLED: Terminal: cancelled while no attempt was in flight or unknown. - EXPIRED: Terminal: expire_at or the lifetime passed. - SUPERSEDED: Terminal: a reschedule made the next generation. */
   "filter.state"?: "STATE_UNSPECIFIED" | "SCHEDULED" | "IN_FLIGHT" | "RETRY_WAIT" | "UNCERTAIN" | "DELIVERED" | "DEAD_LETTERED" | "CANCELLED" | "EXPIRED" | "SUPERSEDED";
   /** Only of the consumer groups of this stream, written `orders` or `orders:dlq`. Excludes destination and subscription. */
   "filter.stream"?: string;
@@ -1067,7 +1067,7 @@ export interface DeadLetterExport {
 export interface DeadLetterExportPolicy {
   /** Name of another destination in the same namespace; its newest version is used. */
   destination?: string;
-  /** Also export the messages that expire from now on. */
+  /** Also export the messages that expire by their expire_at, or by the lifetime of a group, from now on. */
   include_expired?: boolean;
   /** Number of refusals by the target after which an export ends as FAILED_PERMANENT, up to 1,000,000. 0: retry until it succeeds. */
   max_attempts?: number;
@@ -1079,7 +1079,7 @@ export interface DeadLetterExportPolicy {
 export interface DeadLetterExportPolicyOutput {
   /** Name of another destination in the same namespace; its newest version is used. */
   destination: string;
-  /** Also export the messages that expire from now on. */
+  /** Also export the messages that expire by their expire_at, or by the lifetime of a group, from now on. */
   include_expired?: boolean;
   /** Number of refusals by the target after which an export ends as FAILED_PERMANENT, up to 1,000,000. 0: retry until it succeeds. */
   max_attempts: number;
@@ -1105,7 +1105,7 @@ export interface DeadLetterFilter {
   reason?: TerminalReason;
   /** Only those of the row with this DeadLetterGroup.selector. Other fields may narrow it, but not contradict it. */
   selector?: string;
-  /** DEAD_LETTERED or EXPIRED. Unset: DEAD_LETTERED, and for abandon_export both. */
+  /** DEAD_LETTERED or EXPIRED. Unset: DEAD_LETTERED, and for abandon_export both. What a destination's lifetime has ended is selected by either. */
   state?: GenerationState;
   /** Only of the consumer groups of this stream, written `orders` or `orders:dlq`. Excludes destination and subscription. */
   stream?: string;
@@ -1131,7 +1131,7 @@ export interface DeadLetterFilterOutput {
   reason: TerminalReason;
   /** Only those of the row with this DeadLetterGroup.selector. Other fields may narrow it, but not contradict it. */
   selector: string;
-  /** DEAD_LETTERED or EXPIRED. Unset: DEAD_LETTERED, and for abandon_export both. */
+  /** DEAD_LETTERED or EXPIRED. Unset: DEAD_LETTERED, and for abandon_export both. What a destination's lifetime has ended is selected by either. */
   state: GenerationState;
   /** Only of the consumer groups of this stream, written `orders` or `orders:dlq`. Excludes destination and subscription. */
   stream: string;
@@ -2869,7 +2869,7 @@ export interface ListDeadLettersQuery {
   reason?: "REASON_UNSPECIFIED" | "PUBLISHED" | "EVIDENCE" | "PERMANENT_FAILURE" | "EXHAUSTED" | "UNCERTAINTY_GIVEN_UP" | "OPERATOR_GAVE_UP" | "LANE_CLOSED" | "EXPIRE_AT" | "LIFETIME" | "CANCELLED" | "RESCHEDULED" | "REPLAYED" | "DISCARDED" | "ERASED";
   /** Only those of the row with this DeadLetterGroup.selector. Other fields may narrow it, but not contradict it. */
   selector?: string;
-  /** DEAD_LETTERED or EXPIRED. Unset: DEAD_LETTERED. - STATE_UNSPECIFIED: Not stated; never stored. - SCHEDULED: Waits for its first attempt. - IN_FLIGHT: An attempt is admitted and has no outcome yet. - RETRY_WAIT: Every attempt ended NOT_PUBLISHED or RECEIVER_ERROR; another one is due later. - UNCERTAIN: At least one attempt is UNKNOWN. Only evidence or an operator ends this state, never the passing of time. - DELIVERED: Terminal: an attempt was published, and evidence says so. - DEAD_LETTERED: Terminal: failed for good; there is a dead letter. - CANCELLED: Terminal: cancelled while no attempt was in flight or unknown. - EXPIRED: Terminal: expire_at or the lifetime passed. - SUPERSEDED: Terminal: a reschedule made the next generation. */
+  /** DEAD_LETTERED or EXPIRED. Unset: DEAD_LETTERED. What a destination's lifetime has ended is selected by either. - STATE_UNSPECIFIED: Not stated; never stored. - SCHEDULED: Waits for its first attempt. - IN_FLIGHT: An attempt is admitted and has no outcome yet. - RETRY_WAIT: Every attempt ended NOT_PUBLISHED or RECEIVER_ERROR; another one is due later. - UNCERTAIN: At least one attempt is UNKNOWN. Only evidence or an operator ends this state, never the passing of time. - DELIVERED: Terminal: an attempt was published, and evidence says so. - DEAD_LETTERED: Terminal: failed for good; there is a dead letter. - CANCELLED: Terminal: cancelled while no attempt was in flight or unknown. - EXPIRED: Terminal: expire_at or the lifetime passed. - SUPERSEDED: Terminal: a reschedule made the next generation. */
   state?: "STATE_UNSPECIFIED" | "SCHEDULED" | "IN_FLIGHT" | "RETRY_WAIT" | "UNCERTAIN" | "DELIVERED" | "DEAD_LETTERED" | "CANCELLED" | "EXPIRED" | "SUPERSEDED";
   /** Only of the consumer groups of this stream, written `orders` or `orders:dlq`. Excludes destination and subscription. */
   stream?: string;

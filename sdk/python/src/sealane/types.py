@@ -1044,7 +1044,7 @@ class DeadLetterExportPolicy(TypedDict):
     destination: NotRequired[str]
     """Name of another destination in the same namespace; its newest version is used."""
     include_expired: NotRequired[bool]
-    """Also export the messages that expire from now on."""
+    """Also export the messages that expire by their expire_at, or by the lifetime of a group, from now on."""
     max_attempts: NotRequired[int]
     """Number of refusals by the target after which an export ends as FAILED_PERMANENT, up to 1,000,000. 0: retry until it succeeds."""
     stream: NotRequired[str]
@@ -1056,7 +1056,7 @@ class DeadLetterExportPolicyOutput(TypedDict):
     destination: str
     """Name of another destination in the same namespace; its newest version is used."""
     include_expired: NotRequired[bool]
-    """Also export the messages that expire from now on."""
+    """Also export the messages that expire by their expire_at, or by the lifetime of a group, from now on."""
     max_attempts: int
     """Number of refusals by the target after which an export ends as FAILED_PERMANENT, up to 1,000,000. 0: retry until it succeeds."""
     stream: str
@@ -1082,7 +1082,7 @@ class DeadLetterFilter(TypedDict):
     selector: NotRequired[str]
     """Only those of the row with this DeadLetterGroup.selector. Other fields may narrow it, but not contradict it."""
     state: NotRequired[GenerationState]
-    """DEAD_LETTERED or EXPIRED. Unset: DEAD_LETTERED, and for abandon_export both."""
+    """DEAD_LETTERED or EXPIRED. Unset: DEAD_LETTERED, and for abandon_export both. What a destination's lifetime has ended is selected by either."""
     stream: NotRequired[str]
     """Only of the consumer groups of this stream, written `orders` or `orders:dlq`. Excludes destination and subscription."""
     subscription: NotRequired[str]
@@ -1108,7 +1108,7 @@ class DeadLetterFilterOutput(TypedDict):
     selector: str
     """Only those of the row with this DeadLetterGroup.selector. Other fields may narrow it, but not contradict it."""
     state: GenerationState
-    """DEAD_LETTERED or EXPIRED. Unset: DEAD_LETTERED, and for abandon_export both."""
+    """DEAD_LETTERED or EXPIRED. Unset: DEAD_LETTERED, and for abandon_export both. What a destination's lifetime has ended is selected by either."""
     stream: str
     """Only of the consumer groups of this stream, written `orders` or `orders:dlq`. Excludes destination and subscription."""
     subscription: str
@@ -2843,7 +2843,7 @@ class ListDeadLettersQuery(TypedDict):
     selector: NotRequired[str]
     """Only those of the row with this DeadLetterGroup.selector. Other fields may narrow it, but not contradict it."""
     state: NotRequired[Literal["STATE_UNSPECIFIED", "SCHEDULED", "IN_FLIGHT", "RETRY_WAIT", "UNCERTAIN", "DELIVERED", "DEAD_LETTERED", "CANCELLED", "EXPIRED", "SUPERSEDED"]]
-    """DEAD_LETTERED or EXPIRED. Unset: DEAD_LETTERED. - STATE_UNSPECIFIED: Not stated; never stored. - SCHEDULED: Waits for its first attempt. - IN_FLIGHT: An attempt is admitted and has no outcome yet. - RETRY_WAIT: Every attempt ended NOT_PUBLISHED or RECEIVER_ERROR; another one is due later. - UNCERTAIN: At least one attempt is UNKNOWN. Only evidence or an operator ends this state, never the passing of time. - DELIVERED: Terminal: an attempt was published, and evidence says so. - DEAD_LETTERED: Terminal: failed for good; there is a dead letter. - CANCELLED: Terminal: cancelled while no attempt was in flight or unknown. - EXPIRED: Terminal: expire_at or the lifetime passed. - SUPERSEDED: Terminal: a reschedule made the next generation."""
+    """DEAD_LETTERED or EXPIRED. Unset: DEAD_LETTERED. What a destination's lifetime has ended is selected by either. - STATE_UNSPECIFIED: Not stated; never stored. - SCHEDULED: Waits for its first attempt. - IN_FLIGHT: An attempt is admitted and has no outcome yet. - RETRY_WAIT: Every attempt ended NOT_PUBLISHED or RECEIVER_ERROR; another one is due later. - UNCERTAIN: At least one attempt is UNKNOWN. Only evidence or an operator ends this state, never the passing of time. - DELIVERED: Terminal: an attempt was published, and evidence says so. - DEAD_LETTERED: Terminal: failed for good; there is a dead letter. - CANCELLED: Terminal: cancelled while no attempt was in flight or unknown. - EXPIRED: Terminal: expire_at or the lifetime passed. - SUPERSEDED: Terminal: a reschedule made the next generation."""
     stream: NotRequired[str]
     """Only of the consumer groups of this stream, written `orders` or `orders:dlq`. Excludes destination and subscription."""
     subscription: NotRequired[str]
