@@ -104,11 +104,13 @@ func (s CancelAll) cancel(w *World, c *Customer, t *Target, selects func(*World,
 	behind := false
 	w.noteSkip(c, t, s.Side(), s.IncludeHeld || t.Kind == Group)
 	for _, m := range t.Messages {
+		e := c.Event(m.Event)
+		withdrawn := e.Withdrawn() && t.selects(e) // it stays cancelled if the withdrawal is taken back
 		switch {
-		case !selects(w, c.Event(m.Event)):
+		case !selects(w, e):
 		case m.is(Waiting) && (s.IncludeRestored || !m.Restored):
 			w.cancel(c, t, m, s.Side())
-		case m.inStream() && w.Awaits(c, t, m) && (s.IncludeHeld || t.Kind == Group):
+		case m.inStream() && (w.Awaits(c, t, m) || withdrawn) && (s.IncludeHeld || t.Kind == Group):
 			w.skip(m, s.Side())
 		}
 		behind = behind || m.inStream()

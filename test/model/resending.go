@@ -237,6 +237,7 @@ func (s Recover) do(w *World, c *Customer, t *Target) Answer {
 			if again {
 				w.end(c, t, m, DeadLetter) // it has no lifetime or attempt left, so it is given up first
 			}
+		case m.is(Waiting) && m.Counted >= t.Attempts: // it is refused, and keeps the policy that has attempts left
 		case m.is(Waiting):
 			m.RetryBy = time.Time{}
 			m.Policy = t.Policy

@@ -224,6 +224,10 @@ func (w *World) traced(c *Customer, t *Target, e *Event) []any {
 	if e.Erased && fates[0] != "DELIVERED" {
 		fates = append(fates, "ERASED")
 	}
+	refusedLater := func(m *Message) bool { return m.inStream() || m.Unsure }
+	if fates[0] == "FILTERED_OUT" && e.Withdrawn() && slices.ContainsFunc(all, refusedLater) {
+		fates = append(fates, "WITHDRAWN")
+	}
 	if fates[0] == "DISABLED" && (w.halted(c) || t.Paused || t.Off || has(Uncertain)) {
 		fates = append(fates, "WAITING") // for something else too
 	}

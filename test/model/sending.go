@@ -220,12 +220,22 @@ func (w *World) answered(c *Customer, t *Target, m *Message, answer Behaviour) {
 		m.RetryBy = w.Now.Add(time.Second)
 	}
 	held := m.is(Uncertain) && t.policyOf(m).OnUnknown == Hold
-	if !held && (permanent || m.Counted >= t.policyOf(m).Attempts) {
+	if !held && (permanent || m.Counted >= t.policyOf(m).Attempts || w.retryComesTooLate(t, m)) {
 		w.end(c, t, m, DeadLetter)
 	}
 	if !permanent || t.Kind == Group {
 		w.noteFailure(t, m, answer)
 	}
+}
+
+// retryComesTooLate reports whether the next retry of an unknown outcome would come after the message's expire_at or
+// written lifetime. The message is then given up at once.
+func (w *World) retryComesTooLate(t *Target, m *Message) bool {
+	if !m.is(Uncertain) || !t.Kind.Webhook() || m.Counted == 0 {
+		return false
+	}
+	wait, lifetime := retryWaits[min(m.Counted, len(retryWaits))-1]*4/5, t.policyOf(m).Lifetime
+	return passed(m.ExpireAt, w.Now.Add(wait)) || lifetime > 0 && m.Age+wait >= lifetime
 }
 
 // mayBeExhausted reports whether a message may have used up its attempts, which can depend on how other messages fare.

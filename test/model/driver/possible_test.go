@@ -186,9 +186,9 @@ func possibleAt(w *m.World, c *m.Customer, t *m.Target, step m.Step) bool {
 	case m.Pause, m.Repin, m.Resolve, m.CancelAll, m.Purge:
 		return t.Kind != m.Reader
 	case m.Recover:
-		// A recover gives up a message whose attempts are used up, and the model cannot always tell that.
+		// A recover gives up or refuses a message whose attempts are used up, and the model cannot always tell that.
 		undecided := t.Has(func(message *m.Message) bool {
-			return message.State == m.Uncertain && message.Counted < t.Attempts && t.Attempts <= message.Requests
+			return message.Queued() && message.Counted < t.Attempts && t.Attempts <= message.Requests
 		})
 		undecided = undecided || s.IncludeSkipped && mayBeWithheld(t, s.Side())
 		return t.Kind.Webhook() && !undecided && (s.Since == 0 || s.Until < s.Since)

@@ -1,0 +1,12 @@
+# An unknown outcome whose next retry would come after its expire_at is given up at once.
+- sign up: {customer: acme}
+- apply: {customer: acme, target: billing, kind: endpoint, host: a, lifetime: 30m, on unknown: retry, keep payloads: 30m, keep failures: 48h, export: true}
+- apply: {customer: acme, target: workers, kind: group, host: office, on unknown: retry, export: true}
+- receiver: {host: a, becomes: hanging}
+- publish: {customer: acme, event: e1, type: price.changed, user: ann, expiry: 20m}
+- resolve: {customer: acme, target: billing, verdict: not-delivered}
+- recover: {customer: acme, target: billing, since: 72h, type: invoice.paid, include skipped: true}
+- recover: {by: operator, customer: acme, target: billing, until: 10m, type: price.changed, allow duplicate: true}
+- recover: {by: admin, customer: acme, target: billing, since: 72h, type: invoice.paid, allow duplicate: true, include delivered: true, include skipped: true}
+- publish: {customer: acme, event: e2, type: price.changed, user: ann, ordering key: k1, expiry: 20m}
+- resolve: {customer: acme, target: billing, verdict: retry}
