@@ -29,7 +29,7 @@ type FoundEvent struct {
 // Finding says why a recover lists an event. The numbers are part of the log's format.
 type Finding uint32
 
-// The events of the first three kinds are sent.
+// The events of the first three kinds and of the last are sent.
 const (
 	FoundDelivered Finding = iota + 1
 	FoundSkipped
@@ -37,10 +37,13 @@ const (
 	FoundLate
 	FoundWithdrawn
 	FoundLeftUnknown // like FoundNotKnown, without include_delivered
+	// FoundHeld waits in the stream, and may be followed by a skipped event of its ordering key. The walk makes its
+	// message in the relay's place, so that the two keep their order.
+	FoundHeld
 )
 
 // Sent reports whether an event gets a message.
-func (f Finding) Sent() bool { return f >= FoundDelivered && f <= FoundNotKnown }
+func (f Finding) Sent() bool { return f >= FoundDelivered && f <= FoundNotKnown || f == FoundHeld }
 
 // WalksStreams reports whether the step is of a recover that goes through the streams of its destination.
 func (c *ControlStep) WalksStreams() bool {

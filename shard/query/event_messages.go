@@ -118,13 +118,26 @@ func Drops(
 		return true, nil
 	}
 	if e.At > from.ReadableSince {
-		return false, nil
+		return takenByRecover(r, l, from, e)
 	}
 	if withheld, err := Withheld(r, l.ID, from, e); withheld || err != nil {
 		return withheld, err
 	}
 	k, err := KeptOfEntry(r, l, from.Part, e)
 	return k.Pending || k.EndedAt > from.ReadableSince, err
+}
+
+// takenByRecover reports whether a recover has made the message of an entry that the relay brings for the first time.
+func takenByRecover(r record.Reader, l *record.LaneRecord, from *record.Cursor, e *record.StreamEntry) (bool, error) {
+	if e.OrderingKey == "" {
+		return false, nil
+	}
+	fate, err := record.GetFate(r, l.ID, from.Part, e.Offset)
+	if err != nil || fate.Given == 0 {
+		return false, err
+	}
+	k, err := KeptOfEntry(r, l, from.Part, e)
+	return k.Messages > 0, err
 }
 
 // Withheld reports whether a customer has moved a cursor to an entry whose message the platform has cancelled.

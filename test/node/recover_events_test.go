@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/types/known/timestamppb"
+
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/server"
 	"github.com/sealane/sealane/shard/record"
@@ -23,7 +25,7 @@ func TestRecoverByEvents(t *testing.T) {
 	scenarios := map[string]func(*streamer){}
 	for name, scenario := range map[string]func(*fedEndpoint){
 		"pace": aNewEventOvertakesARecover, "counts": aRecoverCountsWhatItSends, "order": aRecoverKeepsTheOrderOfAKey,
-		"fates": fatesEndWithTheirEntries, "waiting": manyWaitingEventsAreCounted,
+		"fates": fatesEndWithTheirEntries, "waiting": manyWaitingEventsAreCounted, "held": heldAndSkippedEventsKeepTheirOrder,
 	} {
 		for place, partitions := range map[string]int{"near": 1, "far": 3} {
 			scenarios[name+" "+place] = func(s *streamer) {
@@ -162,6 +164,43 @@ func aRecoverKeepsTheOrderOfAKey(e *fedEndpoint) {
 	e.recover("all", &sealanev1.Recover{Destination: "hook", IncludeSkipped: true, IncludeDelivered: true, RatePerSecond: 1000})
 	e.drained()
 	e.equal("the order", e.receiver.bodies("/")[before:], want)
+}
+
+// While an endpoint is disabled, it is switched off and on several times. The recover asks only for the later events.
+func heldAndSkippedEventsKeepTheirOrder(e *fedEndpoint) {
+	const keys, round = 5, 40
+	e.receiver.SetScript(testreceiver.Always(http.StatusServiceUnavailable))
+	e.create(`, "circuit": {"disable_after": "1s"}`)
+	n, want := 0, map[int][]int{}
+	publish := func(count int) {
+		for range count {
+			e.publishEntry(&sealanev1.PublishRequest{
+				Stream: "events", EventType: "a", OrderingKey: fmt.Sprint("key", n%keys), Payload: fmt.Append(nil, n),
+			})
+			want[n%keys] = append(want[n%keys], n)
+			n++
+		}
+	}
+	publish(keys * 4)
+	pass(time.Minute)
+	publish(round)
+	pass(time.Second)
+	since := timestamppb.Now()
+	for i := range 4 {
+		e.setOff("hook", i%2 == 0)
+		publish(round)
+	}
+	before := e.receiver.Count()
+	e.receiver.SetScript(testreceiver.Always(http.StatusOK))
+	_, r := e.recover("all", &sealanev1.Recover{Destination: "hook", IncludeSkipped: true, Since: since})
+	e.drained()
+	e.equal("the result", []any{r.Enabled, r.Skipped}, []any{true, uint64(2 * round)})
+	got := map[int][]int{}
+	for _, body := range e.receiver.bodies("/")[before:] {
+		i, _ := strconv.Atoi(body)
+		got[i%keys] = append(got[i%keys], i)
+	}
+	e.equal("the order", got, want)
 }
 
 func fatesEndWithTheirEntries(e *fedEndpoint) {

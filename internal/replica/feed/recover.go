@@ -21,6 +21,7 @@ const (
 type walk struct {
 	*command.ControlStep
 	page  *command.EventPage
+	after uint64 // the last offset before the recover's period
 	bytes int
 }
 
@@ -48,6 +49,10 @@ func (s *Set) FindEvents(step *command.ControlStep, op *record.OperationRecord, 
 		if f, err = s.Open(groups.ShardOfSlot(&v, in.Partition), name); err == nil {
 			w.page.Batch = &command.Relay{Part: name, Destination: step.Selection.Destination, Slot: slot}
 			local := f.owned && f.Destination.Home != "" && f.View.Shard == here.Shard
+			w.after = in.After
+			if step.IncludeSkipped { // the events that are held may be older
+				in.After = min(in.After, f.Cursor.Position(f.Partition))
+			}
 			err = w.scan(f, max(after, in.After), local)
 		}
 	}
@@ -76,8 +81,8 @@ func (w *walk) scan(f *Feed, after uint64, local bool) error {
 		if as.Sent() && !w.DryRun {
 			found.OrderingKey = e.OrderingKey
 			w.bytes += e.Size()
-			if !local || w.IgnoreExpireAt && e.ExpireAt != 0 {
-				err = w.addCopy(f, e)
+			if lifted := w.IgnoreExpireAt && e.ExpireAt != 0 && as != command.FoundHeld; lifted || !local {
+				err = w.addCopy(f, e, lifted)
 			}
 		}
 		page.Found = append(page.Found, found)
@@ -88,13 +93,16 @@ func (w *walk) scan(f *Feed, after uint64, local bool) error {
 // finding returns what the recover does with an entry, or 0 if it does not select it.
 func (w *walk) finding(f *Feed, e *record.StreamEntry) (as command.Finding, err error) {
 	selected := e.SelectedBy(f.Filter)
-	if e.Erased() || !stream.Selects(w.EventTypes(), e.EventType) || f.slotOf(e) != w.page.Batch.Slot ||
-		!selected && !w.IncludeDelivered {
+	asked := e.Offset > w.after && stream.Selects(w.EventTypes(), e.EventType) && (selected || w.IncludeDelivered)
+	held := w.mayBeHeld(f, e)
+	if e.Erased() || f.slotOf(e) != w.page.Batch.Slot || !asked && !held {
 		return 0, nil
 	}
 	v, err := f.Judge(e)
 	switch {
-	case err != nil, v.Waits, v.Pending:
+	case v.Waits && held:
+		return command.FoundHeld, err
+	case err != nil, !asked, v.Waits, v.Pending:
 		return 0, err
 	case v.Had && w.IncludeDelivered:
 		as = command.FoundDelivered
@@ -118,13 +126,20 @@ func (w *walk) finding(f *Feed, e *record.StreamEntry) (as command.Finding, err 
 	return as, nil
 }
 
-// addCopy adds an entry to the page's batch, in the version that the destination gets.
-func (w *walk) addCopy(f *Feed, e *record.StreamEntry) error {
+// mayBeHeld reports whether an entry is a command.FoundHeld if it waits. Only listed entries precede a skipped one.
+func (w *walk) mayBeHeld(f *Feed, e *record.StreamEntry) bool {
+	c := f.Cursor
+	unread := e.Offset > c.Position(f.Partition) && e.At > c.ReadableSince
+	return w.IncludeSkipped && !w.DryRun && e.OrderingKey != "" && unread && e.Offset <= c.Listed
+}
+
+// addCopy adds an entry to the page's batch, in the version that the destination gets. lifted removes its expire_at.
+func (w *walk) addCopy(f *Feed, e *record.StreamEntry, lifted bool) error {
 	if target := f.Destination.Spec.Target; target == nil || target.Kind != stream.KindStream {
 		e = e.In(f.Filter.Choose(&e.Labels))
 	}
 	copied := *e
-	if w.IgnoreExpireAt {
+	if lifted {
 		copied.ExpireAt = 0
 	}
 	err := f.Partition.LoadPayload(f.View.State, &copied)

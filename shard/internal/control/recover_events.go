@@ -54,6 +54,8 @@ func (r *recovery) takeEvent(found command.FoundEvent) (taken bool, err error) {
 		counter = &counts.Skipped
 	case command.FoundNotKnown:
 		counter = &counts.NotKnown
+	case command.FoundHeld:
+		return r.takeHeld(found)
 	case command.FoundLate:
 		why = record.ErrExpireAtPassed.With("expire_at", "an event would be sent too late")
 	case command.FoundWithdrawn:
@@ -75,6 +77,17 @@ func (r *recovery) takeEvent(found command.FoundEvent) (taken bool, err error) {
 	return true, nil
 }
 
+// takeHeld sends an event that waits in the stream. It has been counted when the recover was requested, and is an item
+// only so that the recover keeps its pace. If the lane refuses it, it is left to the relay.
+func (r *recovery) takeHeld(found command.FoundEvent) (taken bool, err error) {
+	var it record.OperationItem
+	taken, _, err = r.resend(found, &it)
+	if !it.Ref.ID.IsZero() {
+		r.p.items = append(r.p.items, it)
+	}
+	return taken, err
+}
+
 // resend makes the message of an event, and names it in an item. taken is as for takeEvent.
 func (r *recovery) resend(
 	found command.FoundEvent, it *record.OperationItem,
@@ -88,6 +101,9 @@ func (r *recovery) resend(
 	batch.SeekID = r.p.OperationID
 	batch.SeekParty = r.p.Party
 	batch.SoughtAt = max(r.p.op.FirstAt, found.At)
+	if found.As != command.FoundHeld {
+		batch.Repeats = found.Offset
+	}
 	i := slices.IndexFunc(batch.Entries, func(e record.StreamEntry) bool { return e.Offset == found.Offset })
 	if i >= 0 {
 		batch.Entries = batch.Entries[i : i+1]

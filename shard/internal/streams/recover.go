@@ -51,7 +51,8 @@ func (gate recoverGate) check(r record.Reader, e *record.StreamEntry) (*record.R
 	if op == nil || e.At > op.FirstAt {
 		return nil, nil
 	}
-	if op.Selected { // until then, any key may still get a message
+	// Any key may still get a message while the recover selects, or walks through what a disabled lane has missed.
+	if op.Selected && !(op.Estimated && op.Recovered.Enabled > 0) {
 		queue := record.ReplayQueuePrefix(record.OperationKey(op.Namespace, op.ID))
 		queued, err := command.AnyKey(r, append(queue, RecoverQueuePart(record.OrderHash(e.OrderingKey))...))
 		if err != nil || !queued {

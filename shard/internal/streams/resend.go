@@ -22,7 +22,7 @@ func (t *Tx) Resend(c *command.Relay) (made bool, rej *record.Rejection, err err
 	}
 	w.mark = &record.RelayMark{Listed: math.MaxUint64, Skips: w.mark.Skips}
 	w.from.Seeks = math.MaxUint32
-	w.from.Repeats = math.MaxUint64
+	w.from.Repeats = c.Repeats
 	before := t.Meta.Submitted
 	rej, err = w.takeAll(c)
 	return t.Meta.Submitted > before, rej, err
