@@ -4,6 +4,7 @@ import (
 	"flag"
 	"fmt"
 	"net/http"
+	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -29,7 +30,9 @@ var (
 // -benchtime 1x.
 func BenchmarkRecover(b *testing.B) {
 	const memoryLimit, batch = 512 << 20, 1000
-	nodes := realnode.StartCluster(b, 3, "--shards=4", fmt.Sprint("--memory-limit=", memoryLimit))
+	key := filepath.Join(b.TempDir(), "cluster.keys")
+	realnode.Run(b, realnode.Command(b, "secret", "new-key", key))
+	nodes := realnode.StartCluster(b, 3, "--cluster-key", key, "--shards=4", fmt.Sprint("--memory-limit=", memoryLimit))
 	c := nodes.Dial(client.Options{RetryFor: testwait.Limit})
 	_, err := c.Streams().ApplyStream(b.Context(), &sealanev1.ApplyStreamRequest{
 		Name: "events", Stream: &sealanev1.Stream{Partitions: uint32(*recoverPartitions)},

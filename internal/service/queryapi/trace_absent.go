@@ -118,6 +118,9 @@ func (a *absence) explain(ctx context.Context) error {
 		return a.explainWait(ctx)
 	default:
 		a.explainNotSent()
+		if a.Withheld && !a.Withdrawn {
+			a.fate.Explanation += " The platform has held it back, so a customer's key or link cannot send it."
+		}
 	}
 	if a.fate.Fate != sealanev1.Fate_SWITCHED_OFF || !a.feed.Off {
 		return nil

@@ -1,6 +1,6 @@
 import { isCompleted } from "../api/operations";
 import type { Operation, RecoverResult } from "../api/schema";
-import { count, listed, plural, sentence } from "../lib/format";
+import { listed, plural, sentence } from "../lib/format";
 import { Notice } from "../ui/states";
 import { Time } from "../ui/values";
 
@@ -19,7 +19,7 @@ export function RecoverSummary({ result, noun, verb }: { result: RecoverResult; 
   const sent = {
     "that had failed": result.dead_lettered,
     "that had expired": result.expired,
-    "that were waiting": result.waiting,
+    "that were waiting": String(Number(result.waiting) + Number(result.unrelayed)),
     "that had no answer": result.uncertain,
     "that it was never sent": result.skipped,
     "that were delivered before": result.delivered,
@@ -40,7 +40,6 @@ export function RecoverSummary({ result, noun, verb }: { result: RecoverResult; 
     <Notice tone="info">
       <strong>{sentence(plural({ count: total, at_least: result.at_least }, noun))}</strong> {verb}.
       {total > 0 && <small>Among them: {listed(sent)}</small>}
-      {Number(result.unrelayed) > 0 && <small>Up to {count(result.unrelayed)} more that waited follow.</small>}
       {leftOut && <small>Left out: {leftOut}</small>}
       {result.at_least && <small>There are too many to count them all. Every number may be higher.</small>}
       {result.kept_since && (

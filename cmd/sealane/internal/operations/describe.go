@@ -52,6 +52,12 @@ func parameters(op *sealanev1.Operation) string {
 
 func parameter(f protoreflect.FieldDescriptor, v protoreflect.Value) string {
 	switch {
+	case f.Name() == "event_types":
+		types := make([]string, v.List().Len())
+		for i := range types {
+			types[i] = cli.Printable(v.List().Get(i).String())
+		}
+		return strings.Join(types, ",")
 	case f.IsList():
 		return fmt.Sprintf("(%d)", v.List().Len())
 	case f.Message() != nil:
