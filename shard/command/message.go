@@ -29,13 +29,32 @@ type Submit struct {
 	// namespace starts an epoch, so a late command cannot reach the name's next owner. From apply version 14.
 	EpochLimit uint64
 
-	Source         *record.Source // in an effect, if the message was made of an entry
-	Delayed        *stream.Labels // within apply, for a delayed publish; see record.Message
-	record.OfEvent                // within apply and in an effect
+	Source  *record.Source  // in an effect, if the message was made of an entry
+	Delayed *stream.Labels  // within apply, for a delayed publish; see record.Message
+	Event   *record.OfEvent // within apply and in an effect; nil for an ordinary event, which keeps a Submit small
+}
+
+// OfEvent returns what the message keeps of its event.
+func (c *Submit) OfEvent() record.OfEvent {
+	if c.Event == nil {
+		return record.OfEvent{}
+	}
+	return *c.Event
+}
+
+// EnsureEvent returns Event for a change.
+func (c *Submit) EnsureEvent() *record.OfEvent {
+	if c.Event == nil {
+		c.Event = &record.OfEvent{}
+	}
+	return c.Event
 }
 
 // EventID is Message.EventID for the Submit of an EffectWork.
-func (c *Submit) EventID() string { return c.OfEvent.ID(c.ID, c.Source, c.Namespace) }
+func (c *Submit) EventID() string {
+	event := c.OfEvent()
+	return event.ID(c.ID, c.Source, c.Namespace)
+}
 
 // Cancel ends a generation that has no open obligation.
 type Cancel struct {

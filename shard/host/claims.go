@@ -384,10 +384,11 @@ func (c *claim) render(s *command.Submit) {
 		ExpireAt:    s.ExpireAt,
 	}
 	var publishedAt policy.Time
+	event := s.OfEvent()
 	if s.Source != nil {
-		publishedAt = s.OfEvent.PublishedAt(s.Source.PublishedAt)
+		publishedAt = event.PublishedAt(s.Source.PublishedAt)
 	}
-	c.delivery.SetEvent(&s.OfEvent, s.Source != nil, publishedAt)
+	c.delivery.SetEvent(&event, s.Source != nil, publishedAt)
 	c.expiring = s.ExpireAt != 0
 	c.prepareAdmission(c.item)
 }

@@ -113,7 +113,7 @@ func TestSamplesAreFull(t *testing.T) {
 		v := reflect.ValueOf(c).Elem()
 		for i := range v.NumField() {
 			// The samples are of version 7; TestRoundTrip covers the fields that came later.
-			if v.Field(i).IsZero() && v.Type().Field(i).IsExported() && !slices.Contains([]string{"TraceState", "Headers", "CredentialsVersion", "Checkpoint", "PublishedTo", "SeekTo", "Erase", "Entries", "IncludeDelivered", "IgnoreExpireAt", "HeldSince", "Delay", "HasDelay", "FullError", "OvertakeAll", "PreviousIdentity", "Mark", "Limitations", "Release", "Missed", "Confirms", "IncludeHeld", "IncludeRestored", "Party", "SeekParty", "Epoch", "EpochLimit", "Offsets", "Local", "Source", "Delayed", "DeliverAt", "OfEvent", "Events", "Listed", "SoughtAt", "Withdrawn"}, v.Type().Field(i).Name) {
+			if v.Field(i).IsZero() && v.Type().Field(i).IsExported() && !slices.Contains([]string{"TraceState", "Headers", "CredentialsVersion", "Checkpoint", "PublishedTo", "SeekTo", "Erase", "Entries", "IncludeDelivered", "IgnoreExpireAt", "HeldSince", "Delay", "HasDelay", "FullError", "OvertakeAll", "PreviousIdentity", "Mark", "Limitations", "Release", "Missed", "Confirms", "IncludeHeld", "IncludeRestored", "Party", "SeekParty", "Epoch", "EpochLimit", "Offsets", "Local", "Source", "Delayed", "DeliverAt", "Event", "Events", "Listed", "SoughtAt", "Withdrawn"}, v.Type().Field(i).Name) {
 				t.Errorf("the sample of %T leaves out %s", c, v.Type().Field(i).Name)
 			}
 		}
@@ -213,7 +213,7 @@ func generators() map[string]func(t *rapid.T) command.Command {
 		"submit": func(t *rapid.T) command.Command {
 			c := rapid.Make[command.Submit]().Draw(t, "command")
 			c.ID = drawID(t)
-			c.Source, c.Delayed, c.OfEvent = nil, nil, record.OfEvent{} // they are not part of the log
+			c.Source, c.Delayed, c.Event = nil, nil, nil // they are not part of the log
 			if len(c.Headers) == 0 {
 				c.Headers = nil
 			}

@@ -62,7 +62,7 @@ func LocalEndpoints(r record.Reader, part record.Part) ([]LocalEndpoint, error) 
 
 // SubmitOfRelayed is SubmitOfEntry with the entry's labels as attributes.
 func SubmitOfRelayed(e *record.StreamEntry) command.Submit {
-	c := *SubmitOfEntry(e)
+	c := contentOf(e)
 	labels := [...]record.Attribute{
 		{Name: record.AttributeEventType, Value: e.EventType},
 		{Name: AttributeOrigin, Value: e.Origin},
@@ -79,8 +79,10 @@ func SubmitOfRelayed(e *record.StreamEntry) command.Submit {
 }
 
 // SubmitOfEntry returns the content of a message that is made of the entry, without the publisher's idempotency key.
-func SubmitOfEntry(e *record.StreamEntry) *command.Submit {
-	return &command.Submit{
+func SubmitOfEntry(e *record.StreamEntry) *command.Submit { return new(contentOf(e)) }
+
+func contentOf(e *record.StreamEntry) command.Submit {
+	c := command.Submit{
 		OrderingKey: e.OrderingKey,
 		ContentType: e.ContentType,
 		TraceParent: e.TraceParent,
@@ -89,6 +91,9 @@ func SubmitOfEntry(e *record.StreamEntry) *command.Submit {
 		Payload:     e.Payload,
 		PayloadHash: e.PayloadHash,
 		ExpireAt:    e.ExpireAt,
-		OfEvent:     record.OfEvent{Given: e.Given, Originals: e.Originals, OriginalAt: e.OriginalAt, Parts: e.Parts},
 	}
+	if !e.Given.IsZero() || e.Originals != "" || e.OriginalAt != 0 || len(e.Parts) > 0 {
+		c.Event = &record.OfEvent{Given: e.Given, Originals: e.Originals, OriginalAt: e.OriginalAt, Parts: e.Parts}
+	}
+	return c
 }

@@ -118,7 +118,8 @@ func OtherTime(eventID string) *record.Rejection {
 // context may differ, because a retry is a new span.
 func differingField(c *command.Submit, m *record.Message) string {
 	switch {
-	case c.PayloadHash != m.PayloadHash || uint64(len(c.Payload)) != m.PayloadBytes || !slices.Equal(c.Parts, m.Parts):
+	case c.PayloadHash != m.PayloadHash || uint64(len(c.Payload)) != m.PayloadBytes,
+		!slices.Equal(c.OfEvent().Parts, m.Parts):
 		return "payload"
 	case c.ContentType != m.ContentType:
 		return "content_type"

@@ -141,7 +141,7 @@ func (t *Tx) NewMessage(
 		TraceParent: c.TraceParent, TraceState: c.TraceState,
 		PayloadHash: c.PayloadHash, PayloadBytes: uint64(len(c.Payload)), DeliverAt: c.DeliverAt, ExpireAt: c.ExpireAt,
 		AcceptedAt: t.Now, AcceptedIndex: t.Entry.Index, Current: 1, Kept: 1, Source: source, Delayed: c.Delayed,
-		OfEvent: c.OfEvent,
+		OfEvent: c.OfEvent(),
 	}
 	if shared != nil {
 		m.SharedIn = shared.Partition

@@ -29,7 +29,9 @@ func submitOfDelayed(c *command.Publish) *command.Submit {
 	s.IdempotencyKey = e.IdempotencyKey
 	s.DeliverAt = c.DeliverAt
 	s.Delayed = &stream.Labels{EventType: e.EventType, Origin: e.Origin, Versions: e.Versions}
-	s.Whole = e.Whole
+	if e.Whole {
+		s.EnsureEvent().Whole = true
+	}
 	return s
 }
 
@@ -60,11 +62,11 @@ func (t *Tx) delay(h *txn.CachedPart, c *command.Publish, displaced *record.Mess
 	submit := submitOfDelayed(c)
 	submit.ID = t.NextMessageID()
 	if t.Follows(rules.GivenIDs) {
-		submit.Given = stream.NewGivenID(c.Namespace, c.Key, c.Partition, t.Meta.Submitted, t.Now)
+		submit.EnsureEvent().Given = stream.NewGivenID(c.Namespace, c.Key, c.Partition, t.Meta.Submitted, t.Now)
 	}
 	r, err := t.Enqueue(submit, d, displaced)
 	if r.Rejected == nil {
-		r.SetGiven(submit.Given)
+		r.SetGiven(submit.OfEvent().Given)
 	}
 	return r, err
 }

@@ -155,7 +155,9 @@ func (w *relaying) take(e *record.StreamEntry, shared *message.SharedPayload) (*
 	if w.Follows(rules.EventLookups) {
 		c.IdempotencyKey = e.IdempotencyKey
 	}
-	c.Whole = w.toStream() && !e.Paired() && w.Follows(rules.WholeEvents)
+	if w.toStream() && !e.Paired() && w.Follows(rules.WholeEvents) {
+		c.EnsureEvent().Whole = true
+	}
 	c.ID = w.proposedID
 	if c.ID.IsZero() {
 		c.ID = w.NextMessageID()
