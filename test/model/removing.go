@@ -218,6 +218,7 @@ func (w *World) erase(c *Customer, e *Event) {
 		case m.Queued():
 			w.end(c, t, m, Cancelled)
 			m.Earlier = ""
+			m.ErasedWaiting = true
 		case m.Exporting:
 			m.Exporting = false
 		}

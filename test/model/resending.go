@@ -50,7 +50,7 @@ func latest(times ...time.Time) time.Time { return slices.MaxFunc(times, time.Ti
 func (t *Target) covered(m *Message) bool {
 	return t.Kind.Webhook() && t.Has(func(other *Message) bool {
 		failedSince := other.failed() && slices.Index(t.Messages, other) > slices.Index(t.Messages, m)
-		return other.Event == m.Event && (other.Had && !other.Outlived || other.Queued() || failedSince)
+		return other.Event == m.Event && (other.Had && !other.Outlived || other.Queued() || other.ErasedWaiting || failedSince)
 	})
 }
 
@@ -336,7 +336,7 @@ func (s Resolve) do(w *World, c *Customer, t *Target) Answer {
 			m.Unknown = false
 			// Sealane takes the operator's word, so it need not mark the retry.
 			delete(w.Acted, actedKey(c, t, m))
-			if t.Closed {
+			if t.Closed || w.outOfTime(c, t, m) && m.Counted >= t.policyOf(m).Attempts {
 				w.end(c, t, m, DeadLetter)
 			}
 		case RetryAnyway:

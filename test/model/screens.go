@@ -221,12 +221,16 @@ func (w *World) traced(c *Customer, t *Target, e *Event) []any {
 	if e.SubmittedTo != "" && c.Newest(t.Name, e.Name) == nil {
 		return []any{""} // nothing is known of a submitted message once it is removed
 	}
-	if e.Erased && fates[0] != "DELIVERED" {
+	if e.Erased && slices.ContainsFunc(fates, func(fate any) bool { return fate != "DELIVERED" }) {
 		fates = append(fates, "ERASED")
 	}
 	refusedLater := func(m *Message) bool { return m.inStream() || m.Unsure }
-	if fates[0] == "FILTERED_OUT" && e.Withdrawn() && slices.ContainsFunc(all, refusedLater) {
-		fates = append(fates, "WITHDRAWN")
+	if fates[0] == "FILTERED_OUT" && slices.ContainsFunc(all, refusedLater) {
+		if e.Withdrawn() {
+			fates = append(fates, "WITHDRAWN")
+		} else if t.MayHaveSkipped {
+			fates = append(fates, "SKIPPED")
+		}
 	}
 	if fates[0] == "DISABLED" && (w.halted(c) || t.Paused || t.Off || has(Uncertain)) {
 		fates = append(fates, "WAITING") // for something else too

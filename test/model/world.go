@@ -159,6 +159,7 @@ type Message struct {
 	Final               bool      // the platform has cancelled or skipped it, so a customer cannot ask for its event
 	Blocked             bool      // the platform has cancelled its last run, so a customer cannot even replay it by ID
 	Unsure              bool      // the target did not get the event, and may or may not have come past it
+	ErasedWaiting       bool      // an erasure has cancelled it, so the failures that it has covered are not missed again
 	Former              bool      // it belongs to a deleted target of this name
 	Exporting, Exported bool      // as a dead letter
 	Emptied             bool      // retention has removed its payload
