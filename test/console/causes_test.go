@@ -191,7 +191,7 @@ func TestPortalSwitchesADisabledEndpointOffAndOn(t *testing.T) {
 	n.publish("user.created")
 	n.repaired.Store(true)
 	u.click("Recover")
-	u.sees("Up to 11 more")
+	u.sees("12 events would be sent")
 	u.click("Recover")
 	u.click("Done")
 	n.awaitTotals("busy", `{"delivered": 12}`)

@@ -86,7 +86,7 @@ func TestPortalRecoversWhatItCounts(t *testing.T) {
 
 	// These results need more events, or older ones, than a test in a browser can afford.
 	c.step("tamper", "operations", "200", `{"state": "COMPLETED", "progress": {"recover": {"dead_lettered": "0",
-		"expired": "0", "waiting": "0", "uncertain": "0", "delivered": "0", "skipped": "90000", "not_known": "0",
+		"expired": "0", "waiting": "0", "uncertain": "0", "delivered": "0", "skipped": "90000", "not_known": "0", "unrelayed": "0",
 		"at_least": true, "kept_since": "2020-01-01T00:00:00Z", "left_out": {"not_known": "5"}}}}`)
 	c.visit("endpoints/shop")
 	c.click("Recover")

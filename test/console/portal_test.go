@@ -228,7 +228,7 @@ func TestPortalExplainsTrouble(t *testing.T) {
 	n.repaired.Store(true)
 	u.run(chromedp.Reload())
 	u.click("Recover")
-	u.sees("Up to 1 more")
+	u.sees("4 events would be sent")
 	u.sees("What still waits is sent whatever its age")
 	u.click("Recover")
 	u.click("Done")

@@ -64,20 +64,21 @@ func (a *absence) judge(feeds *feed.Set) error {
 func (t *tracer) addAbsences(ctx context.Context, out *sealanev1.EventTrace, e *tracedEvent) error {
 	// A later subscription may have taken over a name, so the destination counts too. That of a group is its key.
 	type route struct{ subscription, destination string }
-	rows := map[route][]sealanev1.Fate_Value{}
+	rows, delivered := map[route]int{}, map[string]bool{}
 	for _, f := range out.Fates {
 		r := route{f.Subscription, f.Message.GetDestination()}
-		rows[r] = append(rows[r], f.Fate)
+		rows[r]++
+		delivered[r.destination] = delivered[r.destination] || f.Fate == sealanev1.Fate_DELIVERED
 		ofGroup := func(a *absence) bool { return a.feed.Cursor.Key == r.destination }
 		if stream.IsKey(r.destination) && len(e.absences) <= maxFates && !slices.ContainsFunc(e.absences, ofGroup) {
 			f.Explanation += " The group that read it was deleted since."
 		}
 	}
 	for _, a := range e.absences {
-		fates := rows[route{a.fate.Subscription, cmp.Or(a.fate.Destination, a.feed.Cursor.Key)}]
-		a.Had = a.Had && !slices.Contains(fates, sealanev1.Fate_DELIVERED)
-		a.Waits = a.Waits && len(fates) <= a.Messages // unless it has been taken since
-		if len(fates) > 0 && !a.Had && !a.Waits {
+		r := route{a.fate.Subscription, cmp.Or(a.fate.Destination, a.feed.Cursor.Key)}
+		a.Had = a.Had && !delivered[r.destination]
+		a.Waits = a.Waits && rows[r] <= a.Messages // unless it has been taken since
+		if rows[r] > 0 && !a.Had && !a.Waits {
 			continue
 		}
 		if len(out.Fates) >= maxFates {

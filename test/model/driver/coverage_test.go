@@ -125,7 +125,7 @@ var outside = map[string]string{
 		Destination.set_by_default Destination.set_by_profile Destination.set_by_platform
 		Stream.version Stream.created_at Stream.namespace Stream.length Stream.bytes Stream.dropped_unread
 		Stream.partition_status Stream.set_by_default Stream.scheduled
-		Subscription.version Subscription.created_at Subscription.namespace Subscription.sources Subscription.lane
+		Subscription.version Subscription.created_at Subscription.namespace Subscription.sources Subscription.lane Subscription.waiting
 		Subscription.status Subscription.status_reason Subscription.send_status Subscription.lag Subscription.lag_seconds
 		Subscription.pending Subscription.dlq_depth Subscription.consumer_count Subscription.consumers
 		Subscription.blocked Subscription.holds_retention Subscription.owner Subscription.positions Subscription.totals

@@ -133,9 +133,12 @@ func (s *endpointShard) heldFor(key string) []command.Missed {
 	if s.oneIn(3) {
 		return nil
 	}
-	held, err := query.CountMissed(s.State, shardtest.Part(key, 0), func() error { return nil })
+	name := shardtest.Part(key, 0)
+	p, err := query.OpenPartition(s.State, name.Stream())
 	s.check(err)
-	return []command.Missed{held}
+	c, err := record.GetCursor(s.State, name)
+	s.check(err)
+	return []command.Missed{{Subscription: key, Seeks: c.Seeks, Through: p.Head, Entries: p.Count(c.Position(p), p.Head)}}
 }
 
 // finishAmidTraffic applies the pages of an operation while everything else goes on, and sometimes cancels it.
