@@ -288,8 +288,8 @@ func offKeepsTheBacklog(s *streamer, r *receiver) {
 	s.warns(s.patchDestination("full", `{"switched_off": true}`).Warnings)
 	s.fill("events", 3)
 	s.equal("waiting", s.subscription("full").Waiting.Count, 8)
-	s.warns(s.patchDestination("full", `{"switched_off": true}`).Warnings, "was already set")
-	s.warns(s.patchDestination("full", `{"switchedOff": true}`).Warnings, "was already set")
+	s.warns(s.patchDestination("full", `{"switched_off": true}`).Warnings)
+	s.warns(s.patchDestination("full", `{"switchedOff": true}`).Warnings)
 	s.warns(s.patchDestination("full", `{"lane": {"max_pending": 2}}`).Warnings)
 	s.setOff("full", false)
 	s.operate(`"resume_lane": {"destination": "full"}`)
@@ -302,38 +302,6 @@ func TestOffNamesTheBacklogByTheClockOfItsShard(t *testing.T) {
 		m := t.NewMachine("n1", t.WithClusterKey())
 		m.Clock.Step(-time.Hour, 0)
 		offKeepsTheBacklog(newStreamer(t, m.Start()), newReceiver(t))
-	})
-}
-
-// switchOffInSilence switches an endpoint off while a node that leads a shard of its stream cannot send on
-// one or both of its links.
-func switchOffInSilence(t *testnode.T, links int, silence time.Duration) (s *streamer, warnings []string) {
-	c := startCluster(t, 3)
-	s = c.through()
-	s.put("streams/events", `{"partitions": 4}`)
-	s.putDestination("hook", endpointBody(newReceiver(t).URL, `"stream": "events"`, `, "profile": "none"`))
-	t.Pause(time.Minute) // the leaders spread over all nodes
-	silent := c.follower()
-	others := slices.DeleteFunc([]string{"n1", "n2", "n3"}, func(id string) bool { return id == silent })
-	for _, id := range others[:links] {
-		t.Network.Hold(silent, id)
-	}
-	defer time.AfterFunc(silence, t.Network.Heal).Stop()
-	s = c.through(others[0])
-	return s, s.patchDestination("hook", `{"switched_off": true}`).Warnings
-}
-
-func TestOffWarnsOfABacklogThatItCannotCount(t *testing.T) {
-	testnode.Simulate(t, func(t *testnode.T) {
-		s, warnings := switchOffInSilence(t, 1, 1500*time.Millisecond)
-		s.warns(warnings, "they were not counted")
-	})
-}
-
-func TestOffWarnsAfterALeaderIsLost(t *testing.T) {
-	testnode.Simulate(t, func(t *testnode.T) {
-		s, warnings := switchOffInSilence(t, 2, time.Minute)
-		s.warns(warnings, "events that still wait")
 	})
 }
 

@@ -26,9 +26,10 @@ const (
 
 // shownTexts are the text fields that a line may hold, at any depth. Numbers, flags, enums and times are always shown.
 var shownTexts = []protoreflect.Name{
-	"confirms", "destination", "entry_id", "error", "error_class", "event_type", "from_node_id", "id", "message_id",
-	"message_ids", "name", "namespace", "node_id", "operation_id", "paths", "peer_address", "reason", "roles", "scheme",
-	"selector", "stream", "streams", "subscription", "to", "to_node_id", "update_mask", "user", "version",
+	"confirms", "destination", "entry_id", "error", "error_class", "event_type", "event_types", "from_node_id", "id",
+	"message_id", "message_ids", "name", "namespace", "node_id", "operation_id", "paths", "peer_address", "reason",
+	"roles", "scheme", "selector", "stream", "streams", "subscription", "to", "to_node_id", "update_mask",
+	"user", "version",
 }
 
 // shownMessages are the message fields whose contents may be recorded, in addition to the parameters of operations.

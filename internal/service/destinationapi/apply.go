@@ -184,9 +184,6 @@ func (s *Service) applyOnce(
 	}
 	out.GeneratedSecret = p.generated
 	out.Warnings, out.CodedWarnings = append(warning.Uncoded(out.Warnings...), p.warnings...).Split()
-	if c.setsSwitch && out.Unchanged {
-		out.Warnings = append(out.Warnings, alreadyOffWarning(&p.cmd.Spec)...)
-	}
 	return out, nil
 }
 

@@ -50,16 +50,6 @@ func (s *Service) changeWarnings(
 	return list
 }
 
-// alreadyOffWarning is for an update of switched_off that changed nothing. It may repeat one that switched the endpoint
-// off and then failed or lost its response, and with it the warning about the skipped backlog.
-func alreadyOffWarning(spec *catalog.Destination) []string {
-	if !spec.SwitchedOff || spec.Subscribe == nil {
-		return nil
-	}
-	return []string{"switched_off was already set, perhaps by an earlier try of this call; " +
-		"any events that still waited in the stream at that time are skipped too"}
-}
-
 // droppedWarnings names the subscription, profile, signatures and credentials that current has and next lacks.
 func droppedWarnings(current, next *sealanev1.Destination) (list []string) {
 	if was := current.GetSubscribe(); was != nil && next.GetSubscribe() == nil {

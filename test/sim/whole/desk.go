@@ -40,6 +40,7 @@ type ticket struct {
 	// metOff says that the endpoint was off when the event was published, or was switched off before it was relayed.
 	metOff, publishedOff bool
 	cancelled            bool
+	beforeUpgrade        bool // no subscription has a record of it
 }
 
 // openDesk starts the desk's work, which ends with the load.
@@ -116,6 +117,7 @@ func (d *desk) step() {
 
 func (d *desk) publish() {
 	t := &ticket{eventType: oneOf(d.dice, "wanted.a", "wanted.b", "other"), metOff: d.off, publishedOff: d.off}
+	t.beforeUpgrade = d.held.Load()
 	key := d.newID()
 	at := time.Now().Add(30 * 24 * time.Hour)
 	d.call("publish "+key, func(ctx context.Context) error {

@@ -98,8 +98,8 @@ func (d *desk) checkFate(t *ticket, fate *sealanev1.EventFate) {
 		truthful = !wanted && len(seen) == 0
 	case sealanev1.Fate_SWITCHED_OFF:
 		truthful = (t.metOff || !wanted) && len(seen) == 0
-	case sealanev1.Fate_NOT_KNOWN: // the reason is derived from times, which a wrong clock puts out of order
-		truthful = d.plan.clocks && (t.metOff || !wanted) && len(seen) == 0
+	case sealanev1.Fate_NOT_KNOWN:
+		truthful = t.beforeUpgrade && (t.metOff || !wanted) && len(seen) == 0
 	}
 	if !truthful && !d.bad() {
 		d.problem("the receiver saw %d requests of %+v, and its trace says %v", len(seen), *t, fate)

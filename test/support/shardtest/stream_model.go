@@ -56,6 +56,22 @@ type refKey struct {
 	until  policy.Time
 }
 
+// refFilter is a filter that held for the entries through an offset.
+type refFilter struct {
+	through uint64
+	stream.Filter
+}
+
+// takes reports whether an entry passes both the filter at its append and the present one.
+func (c *refCursor) takes(e record.StreamEntry) bool {
+	for _, f := range c.earlier {
+		if c.sought < e.Offset && e.Offset <= f.through {
+			return f.Matches(e.Labels) && c.Filter.Matches(e.Labels)
+		}
+	}
+	return c.Filter.Matches(e.Labels)
+}
+
 type refCursor struct {
 	record.Part
 	stream.Subscription
@@ -63,6 +79,8 @@ type refCursor struct {
 	offset, repeats uint64
 	seeks           uint32
 	deleted         bool
+	earlier         []refFilter // the filters since the last seek, oldest first
+	sought          uint64      // the head at its last seek, through which entries need only pass the present filter
 	refGrace
 
 	pending []*refGeneration // the unfinished generations, sorted by deliver_at and then by age
@@ -215,6 +233,8 @@ func (m *StreamModel) install(d *record.Destination) {
 			m.startLifetimes(c)
 			m.cursors[name] = c
 			p.cursors = append(p.cursors, c)
+		} else if m.version.Has(rules.Spans) {
+			c.earlier = append(c.earlier, refFilter{p.head(), c.Filter})
 		}
 		m.noteGrace(c, d)
 		c.life = min(c.life, *cmp.Or(sub.PayloadRetention, &d.Retention))

@@ -86,6 +86,8 @@ func (m *StreamModel) seek(c *refCursor, text string) {
 	if m.live(c.Part, c.Type) != nil && c.of.trimmed <= offset && offset <= c.of.head() {
 		c.repeats = max(c.repeats, c.offset)
 		c.offset = offset
+		c.sought = c.of.head()
+		c.earlier = nil
 		c.seeks = c.seeks + 1
 		m.startLifetimes(c)
 		c.owner = nil

@@ -219,7 +219,7 @@ func (r *refRead) due(most int, selected func(*refGeneration) bool) {
 func (r *refRead) entries() {
 	c := r.c
 	for full := r.full(c); !full && r.left > 0 && c.offset < c.of.head(); c.offset++ {
-		if e := c.of.entries[c.offset]; !c.Filter.Matches(e.Labels) {
+		if e := c.of.entries[c.offset]; !c.takes(e) {
 			r.Seen["filtered"]++
 		} else if r.full(c) || !r.fits() {
 			break

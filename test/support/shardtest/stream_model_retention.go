@@ -142,7 +142,7 @@ func (m *StreamModel) trim(p *refPartition, through uint64) (dropped uint64) {
 				continue
 			}
 			c.offset = e.Offset
-			if c.Filter.Matches(e.Labels) || !m.version.Has(rules.StreamRetention) {
+			if c.takes(*e) || !m.version.Has(rules.StreamRetention) {
 				unread = true
 				m.Seen["dropped unread"]++
 				m.Seen["overtaken "+string(c.Type)]++
