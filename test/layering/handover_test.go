@@ -35,6 +35,8 @@ var handOvers = map[string]string{
 	"internal/replica/group ResetClock":                   "each group finishes its own reset",
 	"internal/replica/group RaiseVersion":                 "the control group is copied last, so a backup has every shard that it names",
 	"internal/service/operationapi Withdraw":              "the restore lists it among the changes since the backup began, to be repeated",
+	"internal/management/cleanup ForgetFates":             "it follows a stream's retention, which waits for the backup",
+	"internal/replica/feed Relay":                         "it is part of a recover's step, as in controlops",
 	"controlops ControlStep":                              "the operation is cancelled, or shown as outstanding in that shard",
 	"controlops/coordinator ControlStep":                  "as in controlops",
 }

@@ -73,9 +73,7 @@ func BenchmarkRecover(b *testing.B) {
 		var recovering sync.WaitGroup
 		recovering.Go(func() { op, err = c.Recover(b.Context(), "all", "benchmark", request) })
 		for i, n := range nodes {
-			for distinct.Load() < want*int64(i+1)/4 {
-				time.Sleep(10 * time.Millisecond)
-			}
+			testwait.Until(b, "another quarter has arrived", func() bool { return distinct.Load() >= want*int64(i+1)/4 })
 			peak = max(peak, n.Usage(b).Peak)
 			n.Kill()
 			n.Start()

@@ -70,7 +70,9 @@ func encodeAndDecode(t *rapid.T, cmd reflect.Value) error {
 }
 
 // notInTheLog are the types of the fields that only apply sets.
-var notInTheLog = []reflect.Type{reflect.TypeFor[*record.Source](), reflect.TypeFor[*stream.Labels]()}
+var notInTheLog = []reflect.Type{
+	reflect.TypeFor[*record.Source](), reflect.TypeFor[*stream.Labels](), reflect.TypeFor[*record.OfEvent](),
+}
 
 // filler draws every exported field of a command by reflection, so that a new field is covered without a change here.
 type filler struct {

@@ -1,7 +1,6 @@
 package control
 
 import (
-	"math"
 	"slices"
 
 	"github.com/sealane/sealane/internal/rules"
@@ -86,7 +85,7 @@ func (t *Tx) noteSkippedUnread(p *Page, c *record.Cursor, r unreadRange) error {
 		return err
 	}
 	skip := p.skipOf(command.Missed{After: r.after, Through: r.through, Seeks: c.Seeks})
-	return t.ChangeCourse(c, partition, func(s *record.Spans) { s.AddSkip(skip, math.MaxUint64) })
+	return t.ChangeCourse(c, partition, func(s *record.Spans) { s.AddSkip(skip, ^uint64(0)) })
 }
 
 // countSkipped counts one page of the skipped entries, and reports whether it was the last.

@@ -1,7 +1,6 @@
 package control
 
 import (
-	"math"
 	"slices"
 
 	"github.com/sealane/sealane/internal/phrase/frozen"
@@ -113,7 +112,7 @@ func (t *Tx) noteSeek(p *Page, c *record.Cursor, partition *record.Partition, of
 	c.ReadableSince = t.Now
 	skip := p.skipOf(command.Missed{After: passed, Through: offset, Seeks: t.nextSeek(c)})
 	// The cursor has passed every earlier skip, or no longer heeds it. If none may go, the gap still tells enough.
-	return t.ChangeCourse(c, partition, func(s *record.Spans) { s.AddSkip(skip, math.MaxUint64) })
+	return t.ChangeCourse(c, partition, func(s *record.Spans) { s.AddSkip(skip, ^uint64(0)) })
 }
 
 // dropUnleased is one page of the walk over the ordered messages of the cursors that the seek has moved. It skips a

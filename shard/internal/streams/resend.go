@@ -1,8 +1,6 @@
 package streams
 
 import (
-	"math"
-
 	"github.com/sealane/sealane/shard/command"
 	"github.com/sealane/sealane/shard/record"
 )
@@ -20,8 +18,8 @@ func (t *Tx) Resend(c *command.Relay) (made bool, rej *record.Rejection, err err
 	if rej, err := w.openLane(c); rej != nil || err != nil {
 		return false, rej, err
 	}
-	w.mark = &record.RelayMark{Listed: math.MaxUint64, Skips: w.mark.Skips}
-	w.from.Seeks = math.MaxUint32
+	w.mark = &record.RelayMark{Listed: ^uint64(0), Skips: w.mark.Skips}
+	w.from.Seeks = ^uint32(0)
 	w.from.Repeats = c.Repeats
 	before := t.Meta.Submitted
 	rej, err = w.takeAll(c)
