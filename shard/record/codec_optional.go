@@ -220,6 +220,7 @@ const (
 	tagAtLeast          fieldTag = 247 // OperationRecord
 	tagWalk             fieldTag = 248 // OperationRecord
 	tagWalkDone         fieldTag = 249 // OperationRecord
+	tagLastExpiring     fieldTag = 250 // Partition
 )
 
 // Optional adds a field at the current position, unless its value is empty.

@@ -79,6 +79,7 @@ type Partition struct {
 	HasCopies      bool // set by the first entry with Originals
 
 	FirstRecorded uint64 // the first offset of apply version 15, from which Spans tell what was given; or 0
+	LastExpiring  uint64 // the newest offset from FirstRecorded on whose entry has an expire_at; or 0
 
 	Departed []Departure  // oldest first
 	Resets   []entryReset // oldest first; see EntryTime
@@ -130,7 +131,13 @@ func EncodePartition(space []byte, p *Partition) []byte {
 	e.optionalBool(tagVersioned, p.Paired)
 	e.optionalBool(tagHasCopies, p.HasCopies)
 	e.optionalUint(tagFirstRecorded, p.FirstRecorded)
+	e.optionalUint(tagLastExpiring, p.LastExpiring)
 	return e.B
+}
+
+// MayExpireAfter reports whether an entry after an offset may have an expire_at.
+func (p *Partition) MayExpireAfter(offset uint64) bool {
+	return p.FirstRecorded == 0 || offset+1 < p.FirstRecorded || offset < p.LastExpiring
 }
 
 func DecodePartition(b []byte) (*Partition, error) {
@@ -173,6 +180,7 @@ func DecodePartitionInto(p *Partition, b []byte) error {
 	p.Paired = d.optionalBool(tagVersioned)
 	p.HasCopies = d.optionalBool(tagHasCopies)
 	p.FirstRecorded = d.optionalUint(tagFirstRecorded, maxUint64)
+	p.LastExpiring = d.optionalUint(tagLastExpiring, maxUint64)
 	return d.Finish()
 }
 

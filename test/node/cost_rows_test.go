@@ -2,7 +2,7 @@ package node
 
 // readCosts are the requests that change nothing.
 var readCosts = []costRow{
-	{wholePass, byOperator, "/metrics", ``},
+	{constant, byOperator, "/metrics", ``},
 	{constant, byOperator, "/healthz", ``},
 	{constant, byOperator, "/readyz", ``},
 	{constant, byOperator, "GetCluster", `{}`},
@@ -73,11 +73,11 @@ var readCosts = []costRow{
 
 	{constant, byAdmin, "GetStream", `{"name": "events"}`},
 	{constant, byAdmin, "GetEntry", `{"name": "events", "entry_id": "$event"}`},
-	{wholePass, byAdmin, "GetSubscription", `{"name": "workers"}`},
+	{constant, byAdmin, "GetSubscription", `{"name": "workers"}`},
 	{constant, byAdmin, "GetSubscription", `{"name": "nacked"}`},
 	{constant, byAdmin, "ListProfiles", `{}`},
 	{onePage, byAdmin, "ListStreams", `{}`},
-	{wholePass, byAdmin, "ListSubscriptions", `{}`},
+	{onePage, byAdmin, "ListSubscriptions", `{}`},
 	{onePage, byAdmin, "ListEntries", `{"name": "events"}`},
 	{onePage, byAdmin, "ListEntries published_before", `{"name": "events", "newest_first": true, "published_before": "$early"}`},
 	{wholePass, byAdmin, "ListEntries event_type", `{"name": "events", "event_type": "rare"}`},

@@ -81,23 +81,21 @@ func (f *Feed) CountAll() (uint64, error) {
 	return b.Count, err
 }
 
-// count reads up to most entries. If the first countScan all wait and nothing tells the later ones apart, it adds those
-// without reading them.
+// count reads up to most entries. Once nothing tells the later ones apart, it adds those without reading them.
 func (f *Feed) count(b *sealanev1.Backlog, most int) error {
 	var n, last uint64
-	scanned, uniform := 0, true
+	scanned := 0
 	err := f.Scan(func(e *record.StreamEntry, waits bool) bool {
 		if waits && !f.TooLate(e) {
 			n++
 		}
-		uniform = uniform && waits && e.ExpireAt == 0
 		last = e.Offset
 		scanned++
-		return scanned < most && !(scanned == countScan && uniform && f.takesAll(last))
+		return scanned < most && !f.takesAll(last)
 	})
 	f.set.budget -= scanned
 	if rest := f.Partition.Count(last, f.Partition.Head); scanned > 0 && rest > 0 {
-		if uniform && f.takesAll(last) {
+		if f.takesAll(last) {
 			n += rest
 		} else {
 			b.AtLeast = true
@@ -110,10 +108,14 @@ func (f *Feed) count(b *sealanev1.Backlog, most int) error {
 
 // takesAll reports whether every entry after an offset is going to be taken.
 func (f *Feed) takesAll(after uint64) bool {
-	for _, l := range f.lanes {
-		if l.mark.Listed > after || len(l.mark.Skips) > 0 {
+	if f.Partition.MayExpireAfter(after) || !f.TakesAll(f.Partition, after) {
+		return false
+	}
+	for slot := range f.slots() {
+		l, err := f.lane(slot)
+		if err != nil || max(l.mark.Listed, f.passedIn(l)) > after || len(l.mark.Skips) > 0 {
 			return false
 		}
 	}
-	return f.TakesAll(f.Partition, after) && f.Partition.Erasures == 0 && len(f.withdrawn) == 0 && f.Cursor.Skips == ""
+	return f.Partition.Erasures == 0 && len(f.withdrawn) == 0 && f.Cursor.Skips == ""
 }

@@ -127,6 +127,9 @@ func (t *Tx) appendEntry(h *txn.CachedPart, e *record.StreamEntry, key []byte, f
 	if p.FirstRecorded == 0 && t.Follows(rules.Spans) {
 		p.FirstRecorded = p.Head
 	}
+	if e.ExpireAt != 0 && t.Follows(rules.Spans) {
+		p.LastExpiring = p.Head
+	}
 	p.Bytes += e.PayloadBytes
 	p.Paired = p.Paired || e.Paired()
 	p.HasCopies = p.HasCopies || e.Originals != ""
