@@ -1,9 +1,17 @@
 package model
 
-// OutboxRow is a row of the outbox table in the application's database.
+import (
+	"slices"
+	"time"
+)
+
+// OutboxRow is a row of the outbox table in the application's database. The table belongs to one cluster, so it does not
+// matter how many relays and other clusters reach it.
 type OutboxRow struct {
 	Insert
-	State string // "waiting", "published", "parked" or "dropped"
+	State   string   // "waiting", "published", "parked", "cancelled" or "dropped"
+	Late    bool     // inserted after its customer's final deletion
+	Changes []string // "done" or "refused" for each ChangeRow
 }
 
 // Insert commits a row for a customer's stream, or for a Target. A relay then publishes or submits it, once.
@@ -14,12 +22,65 @@ type Insert struct {
 }
 
 func (s Insert) do(w *World) Answer {
-	row := &OutboxRow{s, "waiting"}
-	if w.Customers[s.Customer] == nil && w.Deleted[s.Customer] && !w.Departs("late-row-waits-for-next-owner") {
-		row.State = "parked" // it must not reach the name's next owner
+	row := &OutboxRow{Insert: s, State: "waiting"}
+	if w.Customers[s.Customer] == nil && w.Deleted[s.Customer] {
+		row.State, row.Late = "parked", true // it must neither reach nor hold up the name's next owner
 	}
 	w.Rows = append(w.Rows, row)
 	return Accepted
+}
+
+// ChangeRow commits a row that cancels the event of an earlier row, or else gives it a new Delay. It holds up nothing.
+type ChangeRow struct {
+	Event  string
+	Cancel bool
+	Delay  time.Duration
+}
+
+func (s ChangeRow) do(w *World) Answer {
+	row := w.Row(s.Event)
+	outcome := "refused"
+	if s.change(w, row) {
+		outcome = "done"
+	}
+	row.Changes = append(row.Changes, outcome)
+	return Accepted
+}
+
+// change acts on the row while it is unpublished, and afterwards like a call. A repeated cancellation is done.
+func (s ChangeRow) change(w *World, row *OutboxRow) bool {
+	c, who := w.Customers[row.Customer], For{Customer: row.Customer}
+	switch {
+	case row.State == "cancelled", row.State == "dropped":
+		return s.Cancel && row.State == "cancelled"
+	case row.State != "published" && s.Cancel:
+		row.State = "cancelled"
+	case row.State != "published" && row.Expiry > 0 && s.Delay >= row.Delay+row.Expiry:
+		return false
+	case row.State != "published":
+		if row.Expiry > 0 {
+			row.Expiry += row.Delay - s.Delay
+		}
+		row.Delay = s.Delay
+	case c == nil || c.Event(s.Event) == nil:
+		return false
+	case row.Target == "" && !c.Event(s.Event).Delayed:
+		return s.Cancel && c.Event(s.Event).Cancelled
+	case s.Cancel:
+		m := c.Newest(row.Target, s.Event)
+		return m != nil && m.is(Cancelled) || w.do(Cancel{who, row.Target, s.Event}) == Accepted
+	default:
+		return w.do(Reschedule{who, row.Target, s.Event, s.Delay}) == Accepted
+	}
+	return true
+}
+
+// Row returns the row of an event, or nil.
+func (w *World) Row(event string) *OutboxRow {
+	if i := slices.IndexFunc(w.Rows, func(row *OutboxRow) bool { return row.Event == event }); i >= 0 {
+		return w.Rows[i]
+	}
+	return nil
 }
 
 // relay hands over the waiting rows, in order. A row waits while its customer or its target cannot take it, and is parked
@@ -41,16 +102,18 @@ func (w *World) relay() {
 				row.State = "parked"
 			}
 		}
-		blocked[key] = row.OrderingKey != "" && (row.State == "waiting" || row.State == "parked")
+		if row.OrderingKey != "" && (row.State == "waiting" || row.State == "parked" && !row.Late) {
+			blocked[key] = true
+		}
 	}
 }
 
-// remove deletes a customer for good. Its rows that are not published are dropped.
+// remove deletes a customer for good. Its rows that wait are dropped.
 func (w *World) remove(c *Customer) {
 	delete(w.Customers, c.Name)
 	w.Deleted[c.Name] = true
 	for _, row := range w.Rows {
-		if row.Customer == c.Name && row.State != "published" {
+		if row.Customer == c.Name && (row.State == "waiting" || row.State == "parked" && !row.Late) {
 			row.State = "dropped"
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -104,7 +105,7 @@ func (w *World) Facts() map[Fact][]string {
 		w.show(c, want)
 	}
 	for _, row := range w.Rows {
-		want[Fact{Event: row.Event, What: "row"}] = []string{row.State}
+		want[Fact{Event: row.Event, What: "row"}] = []string{strings.Join(append([]string{row.State}, row.Changes...), " ")}
 	}
 	return want
 }

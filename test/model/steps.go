@@ -114,7 +114,7 @@ func weakestKey(step Step) Caller {
 // worksWhileSuspended lists what the platform can still do to a customer that waits for its deletion.
 func worksWhileSuspended(step Step) bool {
 	switch step.(type) {
-	case SaveFile, Purge, Erase, RevokeKey, SetQuota, ApplyDefaults,
+	case SaveFile, Purge, Erase, Cancel, Reschedule, RevokeKey, SetQuota, ApplyDefaults,
 		PauseCustomer, ResumeCustomer, DeleteCustomer, RestoreCustomer:
 		return true
 	}
