@@ -14,6 +14,8 @@ DECLARE
   END $notify$
   $function$;
   is_new boolean := false;
+  grantee text;
+  privileges text;
   callers_lock_timeout CONSTANT text := current_setting('lock_timeout');
 BEGIN
   -- Several instances of an application may start at once.
@@ -102,8 +104,8 @@ BEGIN
       FOR EACH STATEMENT EXECUTE FUNCTION sealane_outbox_notify();
   END IF;
 
-  -- The rest adds what later releases have brought. A table with the column versions has all of it.
-  IF EXISTS (SELECT FROM pg_attribute WHERE attrelid = 'sealane_outbox'::regclass AND attname = 'versions') THEN
+  -- The rest adds what later releases have brought. A table with the column cancels has all of it.
+  IF EXISTS (SELECT FROM pg_attribute WHERE attrelid = 'sealane_outbox'::regclass AND attname = 'cancels') THEN
     RETURN;
   END IF;
   BEGIN
@@ -122,6 +124,26 @@ BEGIN
       END;
     END LOOP;
     PERFORM set_config('lock_timeout', callers_lock_timeout, true);
+
+    -- A table without namespaces, and without times for streams, still has a generated column target.
+    IF is_new OR EXISTS (
+      SELECT FROM pg_attribute WHERE attrelid = 'sealane_outbox'::regclass AND attname = 'target' AND attgenerated <> ''
+    ) THEN
+      -- A relay of release 0.13 or earlier finds rows by their target, and would publish them into its own namespace,
+      -- and to a stream without their times. So a row with a namespace has no target, nor has a stream's row with a
+      -- time. Every existing row meets these constraints, and need not be read.
+      ALTER TABLE sealane_outbox
+        ADD COLUMN namespace text COLLATE "C",
+        ALTER COLUMN target DROP EXPRESSION IF EXISTS,
+        DROP CONSTRAINT IF EXISTS headers_deliver_at_and_expire_at_need_a_destination,
+        ADD CONSTRAINT headers_need_a_destination CHECK (stream IS NULL OR headers = '{}') NOT VALID,
+        ADD CONSTRAINT namespace_is_a_valid_name CHECK (
+          namespace ~ '^[A-Za-z0-9][A-Za-z0-9._-]*$' AND length(namespace) <= 63) NOT VALID,
+        ADD CONSTRAINT trigger_sealane_outbox_check_is_enabled CHECK ((target IS NOT NULL) = (
+          namespace IS NULL AND (stream IS NULL OR deliver_at IS NULL AND expire_at IS NULL))) NOT VALID;
+      DROP VIEW IF EXISTS sealane_outbox_state;
+      DROP TABLE IF EXISTS sealane_outbox_relays;
+    END IF;
 
     -- A relay of release 0.14 or earlier would publish a row without its versions. So the next_try_at of such a row is
     -- always 1,000 years ahead, and -infinity counts as the epoch. For that relay the row is never due, and holds back
@@ -166,30 +188,45 @@ BEGIN
       FOR EACH ROW WHEN (NEW.versions IS NOT NULL) EXECUTE FUNCTION sealane_outbox_versions();
     ALTER TABLE sealane_outbox ENABLE ALWAYS TRIGGER sealane_outbox_versions;
 
-    -- The rest adds namespaces, and times for streams. A table without them still has a generated column target.
-    IF NOT is_new AND NOT EXISTS (
-      SELECT FROM pg_attribute WHERE attrelid = 'sealane_outbox'::regclass AND attname = 'target' AND attgenerated <> ''
-    ) THEN
-      RETURN;
-    END IF;
-    -- A relay of release 0.13 or earlier finds rows by their target, and would publish them into its own namespace, and
-    -- to a stream without their times. So a row with a namespace has no target, nor has a stream's row with a time.
-    -- Every existing row meets these constraints, and need not be read.
+    -- A row that cancels or reschedules another is a change. due_at replaces deliver_at for the retention of a
+    -- published row, which must stay as it was sent.
     ALTER TABLE sealane_outbox
-      ADD COLUMN namespace text COLLATE "C",
-      ALTER COLUMN target DROP EXPRESSION IF EXISTS,
-      DROP CONSTRAINT IF EXISTS headers_deliver_at_and_expire_at_need_a_destination,
-      ADD CONSTRAINT headers_need_a_destination CHECK (stream IS NULL OR headers = '{}') NOT VALID,
-      ADD CONSTRAINT namespace_is_a_valid_name CHECK (
-        namespace ~ '^[A-Za-z0-9][A-Za-z0-9._-]*$' AND length(namespace) <= 63) NOT VALID,
-      ADD CONSTRAINT trigger_sealane_outbox_check_is_enabled CHECK ((target IS NOT NULL) = (
-        namespace IS NULL AND (stream IS NULL OR deliver_at IS NULL AND expire_at IS NULL))) NOT VALID;
+      ADD COLUMN cancels uuid,
+      ADD COLUMN reschedules uuid,
+      ADD COLUMN due_at timestamptz,
+      ADD COLUMN published_event_id text,
+      DROP CONSTRAINT IF EXISTS either_stream_or_destination,
+      ADD CONSTRAINT either_stream_or_destination CHECK (
+        num_nonnulls(stream, destination, cancels, reschedules) = 1) NOT VALID;
+    -- No relay of any release can claim a row while a change of it waits. The row is put off, so that it does not stay
+    -- at the head of its queue.
+    CREATE OR REPLACE FUNCTION sealane_outbox_hold() RETURNS trigger LANGUAGE plpgsql AS $hold$
+    DECLARE
+      changed_at timestamptz;
+    BEGIN
+      SELECT created_at INTO changed_at FROM sealane_outbox
+      WHERE target = '' AND ordering_key = OLD.id::text AND published_at IS NULL AND ordering_key <> '' LIMIT 1;
+      IF NOT FOUND THEN
+        RETURN NEW;
+      END IF;
+      UPDATE sealane_outbox SET next_try_at = now() + least(interval '1s' + (now() - changed_at), '1min') / 4
+      WHERE id = OLD.id;
+      RETURN NULL;
+    END $hold$;
+    CREATE TRIGGER sealane_outbox_hold BEFORE UPDATE OF tries ON sealane_outbox
+      FOR EACH ROW WHEN (NEW.tries > OLD.tries) EXECUTE FUNCTION sealane_outbox_hold();
 
     -- These checks are no constraints, because a constraint would also fail the relay's updates of an older row.
     CREATE OR REPLACE FUNCTION sealane_outbox_check() RETURNS trigger LANGUAGE plpgsql AS $check$
     DECLARE
       problem text;
     BEGIN
+      -- A change has the empty target, which no relay of release 0.14 or earlier lists. The changes of one row keep
+      -- their order, and are found through the index sealane_outbox_keyed.
+      IF num_nonnulls(NEW.cancels, NEW.reschedules) > 0 THEN
+        NEW.namespace := NULL;
+        NEW.ordering_key := coalesce(NEW.cancels, NEW.reschedules)::text;
+      END IF;
       NEW.target := CASE
         WHEN NEW.namespace IS NULL AND (NEW.stream IS NULL OR NEW.deliver_at IS NULL AND NEW.expire_at IS NULL)
         THEN coalesce('stream/' || NEW.stream, 'destination/' || NEW.destination, '') END;
@@ -240,34 +277,73 @@ BEGIN
       END IF;
       RETURN NEW;
     END $check$;
+    DROP TRIGGER IF EXISTS sealane_outbox_check ON sealane_outbox;
     CREATE TRIGGER sealane_outbox_check
-      BEFORE INSERT OR UPDATE OF namespace, stream, destination, deliver_at, expire_at ON sealane_outbox
+      BEFORE INSERT OR UPDATE OF namespace, stream, destination, deliver_at, expire_at, cancels, reschedules
+      ON sealane_outbox
       FOR EACH ROW EXECUTE FUNCTION sealane_outbox_check();
     ALTER TABLE sealane_outbox ENABLE ALWAYS TRIGGER sealane_outbox_check;
 
-    -- Relays note here which namespaces they serve, and when they last ran while rows were waiting. The policy gives
-    -- each role the rights that it has on the outbox, so a relay needs no further grant.
-    EXECUTE format('DROP TABLE IF EXISTS %I.sealane_outbox_relays', current_schema());
-    CREATE TABLE sealane_outbox_relays (namespace text PRIMARY KEY, seen_at timestamptz NOT NULL DEFAULT now());
-    ALTER TABLE sealane_outbox_relays ENABLE ROW LEVEL SECURITY;
-    CREATE POLICY like_the_outbox ON sealane_outbox_relays USING (has_any_column_privilege('sealane_outbox', 'SELECT'))
-      WITH CHECK (has_any_column_privilege('sealane_outbox', 'UPDATE'));
-    GRANT SELECT, INSERT, UPDATE (seen_at) ON sealane_outbox_relays TO PUBLIC;
+    -- Relays note here which namespaces they serve, and when they last ran while rows were waiting. The row '*' also
+    -- names the cluster that owns the outbox.
+    CREATE TABLE IF NOT EXISTS sealane_outbox_relays (
+      namespace text PRIMARY KEY, seen_at timestamptz NOT NULL DEFAULT now());
+    ALTER TABLE sealane_outbox_relays
+      DISABLE ROW LEVEL SECURITY, -- which makes pg_dump fail
+      ADD COLUMN cluster text NOT NULL DEFAULT '',
+      ADD COLUMN founded_as text NOT NULL DEFAULT '',
+      ADD COLUMN in_memory boolean NOT NULL DEFAULT false,
+      ADD COLUMN place text NOT NULL DEFAULT '',
+      ADD COLUMN challenged_at timestamptz,
+      ADD COLUMN challenger text,
+      ADD COLUMN rivals text[] NOT NULL DEFAULT '{}';
+    DROP POLICY IF EXISTS like_the_outbox ON sealane_outbox_relays;
+    REVOKE ALL ON sealane_outbox_relays FROM PUBLIC;
+    -- Relays of release 0.14 and pg_dump use the table itself.
+    FOR grantee, privileges IN
+      SELECT CASE a.grantee WHEN 0 THEN 'PUBLIC' ELSE a.grantee::regrole::text END,
+        CASE WHEN bool_or(privilege_type = 'UPDATE') THEN 'SELECT, INSERT, UPDATE (seen_at)' ELSE 'SELECT' END
+      FROM pg_class, aclexplode(relacl) a WHERE oid = 'sealane_outbox'::regclass
+      GROUP BY a.grantee HAVING bool_or(privilege_type = 'SELECT')
+    LOOP
+      EXECUTE format('GRANT %s ON sealane_outbox_relays TO %s', privileges, grantee);
+    END LOOP;
+    -- The view and the trigger give each role the rights that it has on the outbox, so a relay needs no further grant.
+    -- The view looks the outbox up each time, because a dependency would keep that from being dropped.
+    CREATE VIEW sealane_outbox_state WITH (security_barrier) AS SELECT * FROM sealane_outbox_relays r
+    WHERE EXISTS (
+      SELECT FROM pg_class own JOIN pg_class outbox USING (relnamespace)
+      WHERE own.oid = r.tableoid AND outbox.relname = 'sealane_outbox' AND has_any_column_privilege(outbox.oid, 'SELECT'));
+    GRANT SELECT, INSERT (namespace, seen_at),
+      UPDATE (seen_at, cluster, founded_as, in_memory, place, challenged_at, challenger, rivals)
+    ON sealane_outbox_state TO PUBLIC;
+    CREATE OR REPLACE FUNCTION sealane_outbox_guard() RETURNS trigger LANGUAGE plpgsql
+    SET search_path = pg_catalog, pg_temp AS $guard$
+    BEGIN
+      IF NOT has_any_column_privilege(quote_ident(TG_TABLE_SCHEMA) || '.sealane_outbox', 'UPDATE') THEN
+        RAISE insufficient_privilege USING MESSAGE = 'permission denied for table sealane_outbox';
+      END IF;
+      RETURN NULL;
+    END $guard$;
+    CREATE TRIGGER sealane_outbox_guard BEFORE INSERT OR UPDATE ON sealane_outbox_relays
+      FOR EACH STATEMENT EXECUTE FUNCTION sealane_outbox_guard();
 
     -- Inserts wait while this statement builds an index. `sealane outbox init` indexes a larger table concurrently.
     IF pg_relation_size('sealane_outbox') > 16 * 1024 * 1024 THEN
       RAISE WARNING 'sealane_outbox needs new indexes, which `sealane outbox init` builds';
       RETURN;
     END IF;
-    CREATE INDEX sealane_outbox_named_keyed ON sealane_outbox
+    CREATE INDEX IF NOT EXISTS sealane_outbox_named_keyed ON sealane_outbox
       ((coalesce(namespace, '') || '/' || coalesce('stream/' || stream, 'destination/' || destination)),
         ordering_key, seq)
       WHERE target IS NULL AND published_at IS NULL AND ordering_key <> '';
-    CREATE INDEX sealane_outbox_named_unkeyed ON sealane_outbox
+    CREATE INDEX IF NOT EXISTS sealane_outbox_named_unkeyed ON sealane_outbox
       ((coalesce(namespace, '') || '/' || coalesce('stream/' || stream, 'destination/' || destination)),
         next_try_at, seq)
       WHERE target IS NULL AND published_at IS NULL AND ordering_key = '' AND parked_at IS NULL;
-    CREATE INDEX sealane_outbox_ended ON sealane_outbox (seq) WHERE published_at IS NOT NULL AND published_id IS NULL;
+    CREATE INDEX IF NOT EXISTS sealane_outbox_ended ON sealane_outbox (seq) WHERE published_at IS NOT NULL AND published_id IS NULL;
+    CREATE INDEX IF NOT EXISTS sealane_outbox_kept ON sealane_outbox
+      (greatest(published_at, coalesce(due_at, deliver_at))) WHERE published_at IS NOT NULL AND parked_at IS NULL;
   EXCEPTION WHEN insufficient_privilege OR read_only_sql_transaction OR lock_not_available OR duplicate_column THEN
     -- An application that runs this at its start goes on working with the table as it is.
     RAISE WARNING 'sealane_outbox was not brought up to date: %', SQLERRM USING ERRCODE = SQLSTATE;

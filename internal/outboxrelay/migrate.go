@@ -19,7 +19,7 @@ import (
 const lockNotAvailable = "55P03"
 
 // laterIndexes are the name and the definition of each index that outbox.Schema leaves out for a large table.
-var laterIndexes = regexp.MustCompile(`CREATE INDEX (sealane_outbox_(?:named_\w+|ended)) ([^;]+)`).
+var laterIndexes = regexp.MustCompile(`CREATE INDEX IF NOT EXISTS (\w+) ([^;]+)`).
 	FindAllStringSubmatch(outbox.Schema(), -1)
 
 func indexNames() (names []string) {
