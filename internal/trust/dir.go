@@ -29,6 +29,7 @@ const (
 	MemberKeyFile   = "member.key"
 	StartedFile     = "member.started"
 	InvitedFile     = "member.invited"
+	OutboxFile      = "outbox.json"
 )
 
 // Dir is a directory with the credentials of one node. Each file is replaced atomically, and in an order that leaves a

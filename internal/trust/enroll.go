@@ -32,6 +32,8 @@ type Enrollment struct {
 	Principals []byte `json:"principals"`
 	// Settings are that member's settings which all nodes should share, each as key=value.
 	Settings []string `json:"settings,omitempty"`
+	// Outbox is that member's outbox-namespace, if it has one.
+	Outbox Outbox `json:"outbox,omitzero"`
 }
 
 type enrollRequest struct {

@@ -147,8 +147,8 @@ type Config struct {
 	// OutboxDatabase is the connection string of a PostgreSQL database whose outbox this node relays. Empty: none.
 	// Key outbox-database.
 	OutboxDatabase string `koanf:"outbox-database"`
-	// OutboxNamespace is the namespace whose outbox rows this node relays, or * for all. Empty: default.
-	// Key outbox-namespace.
+	// OutboxNamespace is the namespace whose outbox rows this node relays, or * for all. Empty: the one that
+	// the node copied for this database when it was invited, or else default. Key outbox-namespace.
 	OutboxNamespace string `koanf:"outbox-namespace"`
 	// OutboxRetention is how long published rows are kept, at least a second. 0: seven days. Key outbox-retention.
 	OutboxRetention time.Duration `koanf:"outbox-retention"`

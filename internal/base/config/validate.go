@@ -16,7 +16,6 @@ import (
 
 	"github.com/sealane/sealane/internal/base/apierr"
 	"github.com/sealane/sealane/internal/catalog"
-	"github.com/sealane/sealane/internal/outboxrelay"
 	"github.com/sealane/sealane/replication"
 )
 
@@ -53,14 +52,7 @@ func (c Config) Validate() error {
 	c.validateBackups(&v)
 	c.validatePortal(&v)
 	c.validateSubscriptionDefaults(&v)
-	if c.OutboxDatabase != "" {
-		_, err := outboxrelay.Parse(c.OutboxDatabase)
-		v.check(err == nil, "outbox-database", fmt.Sprint(err))
-	}
-	v.check(c.OutboxNamespace == "" || c.OutboxNamespace == outboxrelay.AllNamespaces ||
-		catalog.ValidObjectName(c.OutboxNamespace), "outbox-namespace", "must be * or have "+catalog.ObjectNameRule)
-	v.check(c.OutboxRetention == 0 || c.OutboxRetention >= time.Second,
-		"outbox-retention", "must be at least 1s, or 0s for the default")
+	c.validateOutbox(&v)
 	parseEgress(&c, &v)
 	// The URL is not quoted, since it may hold a password.
 	v.check(c.EgressProxy == "" || validProxy(c.EgressProxy), "egress-proxy",

@@ -69,6 +69,7 @@ const (
 	ErasureOverdue    Kind = "erasure_overdue"
 	BackupFailed      Kind = "backup_failed"
 	OutboxFailing     Kind = "outbox_failing"
+	OutboxSingleRelay Kind = "outbox_single_relay"
 	BackupOverdue     Kind = "backup_overdue"
 	ArchiveFailing    Kind = "archive_failing"
 	ArchiveBehind     Kind = "archive_behind"
@@ -288,6 +289,11 @@ var Rules = map[Kind]Rule{
 		Shared:  true,
 		Next: "start every node with --backup-continuous=true and a location that all share, so that a restore " +
 			"lacks only seconds; or with --backup-continuous=false, so that it lacks all since the last backup",
+	},
+	OutboxSingleRelay: {
+		Warning: true,
+		Shared:  true,
+		Next:    "give another node that database in outbox-database and that outbox-namespace, and restart it",
 	},
 	BackupUnattended: {
 		Warning: true,

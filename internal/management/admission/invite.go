@@ -106,6 +106,9 @@ func (g *Gate) useToken(c *catalog.Redeem) (node string, e trust.Enrollment, err
 			return node, e, err
 		}
 	}
+	if e.Outbox, err = config.OfferedOutbox(g.cfg); err != nil {
+		return node, e, err
+	}
 	e.Settings = append(config.SharedSettings(g.cfg), config.BackupSettings(g.cfg)...)
 	ctx, cancel := context.WithTimeout(g.proc.Running, trust.EnrollTimeout/2)
 	defer cancel()

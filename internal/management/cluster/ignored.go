@@ -32,6 +32,7 @@ func (mb *Member) IgnoredSettings() string {
 // watchSettings keeps IgnoredSettings up to date, and logs each change.
 func (mb *Member) watchSettings(ctx context.Context) {
 	egress := config.Egress(mb.cfg).Rules
+	outbox := ignoredOutbox(mb.cfg)
 	join := ""
 	joinKnown := !mb.proc.HadState || mb.cfg.Join == "" || config.JoinsItself(mb.cfg) != ""
 	for {
@@ -40,7 +41,7 @@ func (mb *Member) watchSettings(ctx context.Context) {
 		}
 		sentences := []string{
 			mb.ignoredFounders(ctx), join, mb.ignoredReplicas(), mb.ignoredShards(ctx),
-			mb.ignoredEgressRules(ctx, egress),
+			mb.ignoredEgressRules(ctx, egress), outbox,
 		}
 		text := strings.Join(slices.DeleteFunc(sentences, func(s string) bool { return s == "" }), "; ")
 		if text != "" && text != mb.IgnoredSettings() {
@@ -51,6 +52,22 @@ func (mb *Member) watchSettings(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// ignoredOutbox returns a warning if the node relays another database than the one for which it copied a namespace.
+func ignoredOutbox(cfg *config.Config) string {
+	relayed := config.RelayedOutbox(cfg)
+	copied, _ := config.OfferedOutbox(cfg) // an error has kept the node from starting
+	if relayed.Database == "" || copied.Namespace == "" || copied.Namespace == relayed.Namespace {
+		return ""
+	}
+	origin := fmt.Sprintf("for the database %q", copied.Database)
+	if copied.Database == "" {
+		origin = "from a node without an outbox-database"
+	}
+	return fmt.Sprintf("outbox-namespace %q is ignored: it was copied %s, so the node relays the namespace %q of the "+
+		"database %q; give it an outbox-namespace of its own",
+		copied.Namespace, origin, relayed.Namespace, relayed.Database)
 }
 
 // ignoredJoin returns a warning if the node at the join address belongs to another cluster. known is false if that node

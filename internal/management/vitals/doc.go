@@ -10,5 +10,5 @@
 // the node backs off before it leads again, for longer after each recurrence.
 //
 // monitor.go has the measuring loop, links.go finds the node at fault when calls between nodes fail, relative.go
-// compares disks and secrets, and fitness.go has the debouncing and the backoff.
+// compares disks and secrets, outbox.go compares the relays, and fitness.go has the debouncing and the backoff.
 package vitals

@@ -41,6 +41,7 @@ type Monitor struct {
 	groups   *group.Set
 	sources  Sources
 	settings []string // this node's settings that should be the same on all nodes, each as key=value
+	outbox   *peerv1.Outbox
 	network  atomic.Pointer[Network]
 
 	// These belong to the goroutine of Run.
@@ -49,6 +50,7 @@ type Monitor struct {
 	links       debouncer[LinkFault]
 	flapBackoff flapBackoff
 	absences    absences
+	outboxes    outboxes
 	measuredAt  time.Time
 	logged      map[string]bool // kinds of faults that have been logged
 
@@ -68,6 +70,7 @@ type Network struct {
 func New(
 	proc *process.Process, store *storage.Store, others *peers.Peers, groups *group.Set, sources Sources,
 ) *Monitor {
+	relayed := config.RelayedOutbox(proc.Config)
 	m := &Monitor{
 		proc:      proc,
 		store:     store,
@@ -75,6 +78,7 @@ func New(
 		groups:    groups,
 		sources:   sources,
 		settings:  config.SharedSettings(proc.Config),
+		outbox:    &peerv1.Outbox{Database: relayed.Database, Namespace: relayed.Namespace},
 		suspected: debouncer[finding.Kind]{},
 		links:     debouncer[LinkFault]{},
 	}
@@ -96,7 +100,7 @@ func (m *Monitor) Run(ctx context.Context) {
 func (m *Monitor) measure(ctx context.Context) {
 	self, now := m.proc.Config.NodeID, time.Now()
 	nodes := m.peers.Others()
-	v := &peerv1.Vitals{Reach: m.peers.Reach(nodes), Stopping: m.proc.Draining.Load()}
+	v := &peerv1.Vitals{Reach: m.peers.Reach(nodes), Stopping: m.proc.Draining.Load(), Outbox: m.outbox}
 	others := m.reportsOf(nodes)
 	suspected := m.faults(v, others)
 
@@ -108,6 +112,10 @@ func (m *Monitor) measure(ctx context.Context) {
 	markLargeLosses(network.Faults, reports)
 	m.network.Store(network)
 
+	m.outboxes = m.outboxes.updated(append(nodes, self), reports)
+	if f := m.outboxes.fault(); f != nil {
+		suspected = append(suspected, f)
+	}
 	v.Faults = m.confirm(now, suspected)
 	ownLink := func(f LinkFault) bool { return f.Concerns(self) }
 	cutOff := slices.IndexFunc(network.Faults, ownLink)
@@ -227,7 +235,7 @@ func (m *Monitor) confirm(now time.Time, suspected []*peerv1.Fault) (faults []*p
 // compared lists the kinds of fault that come from a comparison with other nodes.
 var compared = []finding.Kind{
 	finding.DiskSlow, finding.AllDisksSlow, finding.SecretMissing, finding.ClusterKeyMissing, finding.ClocksDiffer,
-	finding.AccessDiffers,
+	finding.AccessDiffers, finding.OutboxSingleRelay,
 }
 
 // log writes a log line whenever a fault of this node begins or ends.

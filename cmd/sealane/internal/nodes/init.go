@@ -154,6 +154,10 @@ func (o *initOptions) run(ctx context.Context, a *cli.App) error {
 		fmt.Fprintf(a.Out, "It shares the backups in %s, so give it the same credentials or mount as the others.\n",
 			cli.Printable(to))
 	}
+	if e.Outbox.Database != "" && settings["outbox-namespace"] == "" && !a.JSON() {
+		fmt.Fprintf(a.Out, "It relays the outbox namespace %q, if you give it the database %q in outbox-database.\n",
+			e.Outbox.Namespace, e.Outbox.Database)
+	}
 	// Removing the pending member key's file marks init as finished, which must wait until the administrator's API key
 	// has been printed.
 	return durable.RemoveFile(p.pendingKey())

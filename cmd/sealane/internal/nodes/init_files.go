@@ -254,6 +254,9 @@ func (p nodePaths) write(e trust.Enrollment, settings map[string]string, token *
 	if err := p.credentials().Create(e.Shared, member); err != nil {
 		return err
 	}
+	if err := p.credentials().SetOutbox(e.Outbox); err != nil {
+		return err
+	}
 	if token != nil {
 		if err := p.noteInvitation(token); err != nil {
 			return err

@@ -56,6 +56,9 @@ func (o *initOptions) bootstrap(
 			return e, "", cli.Usagef("keys: %s: %w", devPrincipals, err)
 		}
 	}
+	if e.Outbox, err = trust.Dir(o.keys).Outbox(); err != nil {
+		return e, "", cli.Usagef("keys: %w", err)
+	}
 	if o.adopt {
 		e.Shared, err = o.adoptKeys(ctx, a, p, settings["data-dir"], settings["node-id"], clusterKeys, authority)
 		if err != nil {

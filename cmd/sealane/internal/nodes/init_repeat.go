@@ -109,6 +109,9 @@ func (p nodePaths) takeNewToken(ctx context.Context, a *cli.App, token *trust.To
 	if err := durable.WriteFile(p.principals(), e.Principals, 0o640); err != nil {
 		return err
 	}
+	if err := p.credentials().SetOutbox(e.Outbox); err != nil {
+		return err
+	}
 	if err := p.joinAt(address); err != nil {
 		return err
 	}

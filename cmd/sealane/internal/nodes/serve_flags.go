@@ -99,7 +99,8 @@ func nodeFlags(f *pflag.FlagSet, cfg *server.Config) {
 	f.StringVar(&cfg.OutboxDatabase, "outbox-database", "",
 		"relay the outbox of this PostgreSQL database: postgres://user@host/database")
 	f.StringVar(&cfg.OutboxNamespace, "outbox-namespace", "",
-		"namespace whose outbox rows this node relays, or '*' for all; default: the namespace 'default'")
+		"namespace whose outbox rows this node relays, or '*' for all; "+
+			"default: the one copied for this database at the invitation, else the namespace 'default'")
 	cli.DurationVar(f, &cfg.OutboxRetention, "outbox-retention", 0,
 		"how long published outbox rows are kept, at least 1s; 0s: 168h")
 	f.StringVar(&cfg.BackupTo, "backup-to", "",

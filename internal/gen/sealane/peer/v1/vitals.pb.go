@@ -49,6 +49,8 @@ type Vitals struct {
 	Exiting bool `protobuf:"varint,11,opt,name=exiting,proto3" json:"exiting,omitempty"`
 	// The groups that lose their majority with its exit and whose logs are archived to the end, each with its last term.
 	ArchivedTerms map[uint32]uint64 `protobuf:"bytes,12,rep,name=archived_terms,json=archivedTerms,proto3" json:"archived_terms,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// What its outbox relay takes. Absent if its release does not say.
+	Outbox        *Outbox `protobuf:"bytes,13,opt,name=outbox,proto3" json:"outbox,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -167,6 +169,68 @@ func (x *Vitals) GetArchivedTerms() map[uint32]uint64 {
 	return nil
 }
 
+func (x *Vitals) GetOutbox() *Outbox {
+	if x != nil {
+		return x.Outbox
+	}
+	return nil
+}
+
+// The outbox rows that a node relays.
+type Outbox struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The name of the PostgreSQL database; empty if the node has no relay.
+	Database string `protobuf:"bytes,1,opt,name=database,proto3" json:"database,omitempty"`
+	// The namespace, or * for all.
+	Namespace     string `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Outbox) Reset() {
+	*x = Outbox{}
+	mi := &file_sealane_peer_v1_vitals_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Outbox) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Outbox) ProtoMessage() {}
+
+func (x *Outbox) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_peer_v1_vitals_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Outbox.ProtoReflect.Descriptor instead.
+func (*Outbox) Descriptor() ([]byte, []int) {
+	return file_sealane_peer_v1_vitals_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Outbox) GetDatabase() string {
+	if x != nil {
+		return x.Database
+	}
+	return ""
+}
+
+func (x *Outbox) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
 // How one node fares in calling another.
 type Reach struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -186,7 +250,7 @@ type Reach struct {
 
 func (x *Reach) Reset() {
 	*x = Reach{}
-	mi := &file_sealane_peer_v1_vitals_proto_msgTypes[1]
+	mi := &file_sealane_peer_v1_vitals_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -198,7 +262,7 @@ func (x *Reach) String() string {
 func (*Reach) ProtoMessage() {}
 
 func (x *Reach) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_peer_v1_vitals_proto_msgTypes[1]
+	mi := &file_sealane_peer_v1_vitals_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -211,7 +275,7 @@ func (x *Reach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reach.ProtoReflect.Descriptor instead.
 func (*Reach) Descriptor() ([]byte, []int) {
-	return file_sealane_peer_v1_vitals_proto_rawDescGZIP(), []int{1}
+	return file_sealane_peer_v1_vitals_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Reach) GetNode() string {
@@ -266,7 +330,7 @@ type Fault struct {
 
 func (x *Fault) Reset() {
 	*x = Fault{}
-	mi := &file_sealane_peer_v1_vitals_proto_msgTypes[2]
+	mi := &file_sealane_peer_v1_vitals_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -278,7 +342,7 @@ func (x *Fault) String() string {
 func (*Fault) ProtoMessage() {}
 
 func (x *Fault) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_peer_v1_vitals_proto_msgTypes[2]
+	mi := &file_sealane_peer_v1_vitals_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -291,7 +355,7 @@ func (x *Fault) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fault.ProtoReflect.Descriptor instead.
 func (*Fault) Descriptor() ([]byte, []int) {
-	return file_sealane_peer_v1_vitals_proto_rawDescGZIP(), []int{2}
+	return file_sealane_peer_v1_vitals_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Fault) GetKind() string {
@@ -335,7 +399,7 @@ type TryReceiversRequest struct {
 
 func (x *TryReceiversRequest) Reset() {
 	*x = TryReceiversRequest{}
-	mi := &file_sealane_peer_v1_vitals_proto_msgTypes[3]
+	mi := &file_sealane_peer_v1_vitals_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -347,7 +411,7 @@ func (x *TryReceiversRequest) String() string {
 func (*TryReceiversRequest) ProtoMessage() {}
 
 func (x *TryReceiversRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_peer_v1_vitals_proto_msgTypes[3]
+	mi := &file_sealane_peer_v1_vitals_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -360,7 +424,7 @@ func (x *TryReceiversRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TryReceiversRequest.ProtoReflect.Descriptor instead.
 func (*TryReceiversRequest) Descriptor() ([]byte, []int) {
-	return file_sealane_peer_v1_vitals_proto_rawDescGZIP(), []int{3}
+	return file_sealane_peer_v1_vitals_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *TryReceiversRequest) GetAddresses() []string {
@@ -392,7 +456,7 @@ type TryReceiversResponse struct {
 
 func (x *TryReceiversResponse) Reset() {
 	*x = TryReceiversResponse{}
-	mi := &file_sealane_peer_v1_vitals_proto_msgTypes[4]
+	mi := &file_sealane_peer_v1_vitals_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -404,7 +468,7 @@ func (x *TryReceiversResponse) String() string {
 func (*TryReceiversResponse) ProtoMessage() {}
 
 func (x *TryReceiversResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_peer_v1_vitals_proto_msgTypes[4]
+	mi := &file_sealane_peer_v1_vitals_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -417,7 +481,7 @@ func (x *TryReceiversResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TryReceiversResponse.ProtoReflect.Descriptor instead.
 func (*TryReceiversResponse) Descriptor() ([]byte, []int) {
-	return file_sealane_peer_v1_vitals_proto_rawDescGZIP(), []int{4}
+	return file_sealane_peer_v1_vitals_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *TryReceiversResponse) GetConnected() []string {
@@ -445,7 +509,7 @@ var File_sealane_peer_v1_vitals_proto protoreflect.FileDescriptor
 
 const file_sealane_peer_v1_vitals_proto_rawDesc = "" +
 	"\n" +
-	"\x1csealane/peer/v1/vitals.proto\x12\x0fsealane.peer.v1\"\xe0\x03\n" +
+	"\x1csealane/peer/v1/vitals.proto\x12\x0fsealane.peer.v1\"\x91\x04\n" +
 	"\x06Vitals\x12,\n" +
 	"\x05reach\x18\x01 \x03(\v2\x16.sealane.peer.v1.ReachR\x05reach\x12\x1f\n" +
 	"\vsync_micros\x18\x02 \x01(\x04R\n" +
@@ -460,10 +524,14 @@ const file_sealane_peer_v1_vitals_proto_rawDesc = "" +
 	"\x06access\x18\n" +
 	" \x03(\tR\x06access\x12\x18\n" +
 	"\aexiting\x18\v \x01(\bR\aexiting\x12Q\n" +
-	"\x0earchived_terms\x18\f \x03(\v2*.sealane.peer.v1.Vitals.ArchivedTermsEntryR\rarchivedTerms\x1a@\n" +
+	"\x0earchived_terms\x18\f \x03(\v2*.sealane.peer.v1.Vitals.ArchivedTermsEntryR\rarchivedTerms\x12/\n" +
+	"\x06outbox\x18\r \x01(\v2\x17.sealane.peer.v1.OutboxR\x06outbox\x1a@\n" +
 	"\x12ArchivedTermsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\rR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xbf\x01\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"B\n" +
+	"\x06Outbox\x12\x1a\n" +
+	"\bdatabase\x18\x01 \x01(\tR\bdatabase\x12\x1c\n" +
+	"\tnamespace\x18\x02 \x01(\tR\tnamespace\"\xbf\x01\n" +
 	"\x05Reach\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12%\n" +
 	"\x0efailing_millis\x18\x02 \x01(\x04R\rfailingMillis\x12&\n" +
@@ -499,24 +567,26 @@ func file_sealane_peer_v1_vitals_proto_rawDescGZIP() []byte {
 	return file_sealane_peer_v1_vitals_proto_rawDescData
 }
 
-var file_sealane_peer_v1_vitals_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
+var file_sealane_peer_v1_vitals_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_sealane_peer_v1_vitals_proto_goTypes = []any{
 	(*Vitals)(nil),               // 0: sealane.peer.v1.Vitals
-	(*Reach)(nil),                // 1: sealane.peer.v1.Reach
-	(*Fault)(nil),                // 2: sealane.peer.v1.Fault
-	(*TryReceiversRequest)(nil),  // 3: sealane.peer.v1.TryReceiversRequest
-	(*TryReceiversResponse)(nil), // 4: sealane.peer.v1.TryReceiversResponse
-	nil,                          // 5: sealane.peer.v1.Vitals.ArchivedTermsEntry
+	(*Outbox)(nil),               // 1: sealane.peer.v1.Outbox
+	(*Reach)(nil),                // 2: sealane.peer.v1.Reach
+	(*Fault)(nil),                // 3: sealane.peer.v1.Fault
+	(*TryReceiversRequest)(nil),  // 4: sealane.peer.v1.TryReceiversRequest
+	(*TryReceiversResponse)(nil), // 5: sealane.peer.v1.TryReceiversResponse
+	nil,                          // 6: sealane.peer.v1.Vitals.ArchivedTermsEntry
 }
 var file_sealane_peer_v1_vitals_proto_depIdxs = []int32{
-	1, // 0: sealane.peer.v1.Vitals.reach:type_name -> sealane.peer.v1.Reach
-	2, // 1: sealane.peer.v1.Vitals.faults:type_name -> sealane.peer.v1.Fault
-	5, // 2: sealane.peer.v1.Vitals.archived_terms:type_name -> sealane.peer.v1.Vitals.ArchivedTermsEntry
-	3, // [3:3] is the sub-list for method output_type
-	3, // [3:3] is the sub-list for method input_type
-	3, // [3:3] is the sub-list for extension type_name
-	3, // [3:3] is the sub-list for extension extendee
-	0, // [0:3] is the sub-list for field type_name
+	2, // 0: sealane.peer.v1.Vitals.reach:type_name -> sealane.peer.v1.Reach
+	3, // 1: sealane.peer.v1.Vitals.faults:type_name -> sealane.peer.v1.Fault
+	6, // 2: sealane.peer.v1.Vitals.archived_terms:type_name -> sealane.peer.v1.Vitals.ArchivedTermsEntry
+	1, // 3: sealane.peer.v1.Vitals.outbox:type_name -> sealane.peer.v1.Outbox
+	4, // [4:4] is the sub-list for method output_type
+	4, // [4:4] is the sub-list for method input_type
+	4, // [4:4] is the sub-list for extension type_name
+	4, // [4:4] is the sub-list for extension extendee
+	0, // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_sealane_peer_v1_vitals_proto_init() }
@@ -524,14 +594,14 @@ func file_sealane_peer_v1_vitals_proto_init() {
 	if File_sealane_peer_v1_vitals_proto != nil {
 		return
 	}
-	file_sealane_peer_v1_vitals_proto_msgTypes[1].OneofWrappers = []any{}
+	file_sealane_peer_v1_vitals_proto_msgTypes[2].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sealane_peer_v1_vitals_proto_rawDesc), len(file_sealane_peer_v1_vitals_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   6,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
