@@ -101,6 +101,7 @@ const (
 	ReasonPeerFailed               = "PEER_FAILED"
 	ReasonPortalLimit              = "PORTAL_LIMIT"
 	ReasonQueueFull                = "QUEUE_FULL"
+	ReasonOutboxInUse              = "OUTBOX_IN_USE"
 	ReasonQuotaExceeded            = "QUOTA_EXCEEDED"
 	ReasonReadNotConfirmed         = "READ_NOT_CONFIRMED"
 	ReasonRemovesDeadLetters       = "REMOVES_DEAD_LETTERS"

@@ -136,6 +136,7 @@ func (n *Node) assemble() {
 // startServices creates the gRPC services of the public API, and starts their background work.
 func (n *Node) startServices() *frontend.Services {
 	control := operationapi.New(n.proc, n.peers, n.groups, n.definitions, n.reader, n.controller, n.upgrader)
+	control.OutboxOwner = n.outboxOwner
 	// Sweeps run side by side, so that a slow recover does not hold up a cancellation.
 	n.controller.Runner.Add(controlops.CancelSweep, runner.Kind{Step: control.Sweep})
 	n.controller.Runner.Add(controlops.RecoverSweep, runner.Kind{Step: control.Sweep})

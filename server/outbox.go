@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/sealane/sealane/internal/base/access"
 	"github.com/sealane/sealane/internal/base/apierr"
@@ -28,6 +29,9 @@ func (n *Node) startOutbox(services *frontend.Services) error {
 		GetCaller:    services.Query.GetCaller,
 		SubmitBatch:  services.Delivery.SubmitBatch,
 		PublishBatch: services.Stream.PublishBatch,
+		CheckOutbox:  services.Delivery.CheckOutbox,
+		Cancel:       inNamespace(services.Delivery.Cancel),
+		Reschedule:   inNamespace(services.Delivery.Reschedule),
 	}
 	namespace := cmp.Or(n.cfg.OutboxNamespace, catalog.DefaultNamespace)
 	options := outboxrelay.Options{Retention: n.cfg.OutboxRetention}
@@ -60,3 +64,39 @@ func (n *Node) startOutbox(services *frontend.Services) error {
 	}
 	return nil
 }
+
+// inNamespace lets the node's relay make a call in any namespace, with the error that a client would get.
+func inNamespace[Q, A any](call func(context.Context, Q) (A, error)) func(context.Context, string, Q) error {
+	return func(ctx context.Context, namespace string, request Q) error {
+		if namespace != "" {
+			ctx = access.With(ctx, access.Local(namespace))
+		}
+		if _, err := call(ctx, request); err != nil {
+			return apierr.Response(err)
+		}
+		return nil
+	}
+}
+
+// outboxOwner returns the ID of the cluster whose relays are running on the node's outbox, or "". A database that cannot
+// tell is no reason to wait, because the relay asks again before it takes the table.
+func (n *Node) outboxOwner(ctx context.Context) string {
+	if n.cfg.OutboxDatabase == "" {
+		return ""
+	}
+	db, err := outboxrelay.Open(n.cfg.OutboxDatabase)
+	if err != nil {
+		return ""
+	}
+	defer db.Close()
+	ctx, cancel := context.WithTimeout(ctx, outboxOwnerTimeout)
+	defer cancel()
+	owner, err := db.LiveOwner(ctx)
+	if err != nil {
+		n.log.Warn("the resume cannot tell whether another cluster relays the outbox", "error", err)
+	}
+	return owner
+}
+
+// outboxOwnerTimeout leaves a resume time to finish within the CLI's default timeout.
+const outboxOwnerTimeout = 7 * time.Second

@@ -95,6 +95,15 @@ func EachFormerNamespace(r Reader, from string, fn func(*Namespace) bool) error 
 	})
 }
 
+// HasFormer reports whether a namespace of a name has been deleted for good, as far as that is still recorded.
+func HasFormer(r Reader, name string) (found bool, err error) {
+	err = EachFormerNamespace(r, name+"\x00", func(former *Namespace) bool {
+		found = former.Name == name
+		return false
+	})
+	return found, err
+}
+
 // DeletedSince reports whether a namespace with the name of n may have been deleted for good since a time. n is the
 // name's present record, or has only the name.
 func DeletedSince(r Reader, n *Namespace, since policy.Time) (deleted bool, err error) {

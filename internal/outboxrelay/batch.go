@@ -23,6 +23,7 @@ type batchKind struct {
 	apart    *queue // nil if queues share the batch
 	tried    bool
 	toStream bool
+	changes  bool
 }
 
 // batch is a set of runs to claim together.
@@ -45,7 +46,7 @@ type packer struct {
 // add packs the runs of a queue, and returns the number of their rows.
 func (p *packer) add(q *queue, runs []run) (rows int) {
 	for _, r := range runs {
-		kind := batchKind{tried: r[0].Tried, toStream: q.toStream()}
+		kind := batchKind{tried: r[0].Tried, toStream: q.target("").Stream != "", changes: q.name == ""}
 		if q.apart(p.now) {
 			kind.apart = q
 		}
@@ -111,7 +112,7 @@ func (s *scheduler) start(ctx context.Context, b *batch) {
 			}
 			for q, own := range results {
 				if len(own) > 0 {
-					q.record(own, slow)
+					q.record(own, b.tried, slow)
 				}
 			}
 		})
@@ -160,8 +161,8 @@ func (r *Relay) relay(ctx context.Context, b *batch) (rows []row, slow bool) {
 	if r.batchFailed(ctx, err) || len(rows) == 0 {
 		return nil, false
 	}
-	slow = r.publishRuns(ctx, runs, time.Now().Add(r.options.ClaimTimeout/4))
-	if r.batchFailed(ctx, r.db.settle(finishing, rows)) {
+	slow = r.publishRuns(ctx, b.form, runs, time.Now().Add(r.options.ClaimTimeout/4))
+	if r.batchFailed(ctx, r.db.settle(finishing, b.form, rows)) {
 		return nil, slow
 	}
 	r.metrics.downUntil.Store(nil)
@@ -172,9 +173,11 @@ func (r *Relay) relay(ctx context.Context, b *batch) (rows []row, slow bool) {
 var warnings = map[result]string{
 	parked:  "outbox row parked; see `sealane outbox status`",
 	failed:  "outbox row not published; retrying",
-	absent:  "outbox row waits for its namespace, stream or destination",
+	absent:  "outbox rows wait until Sealane can take them",
 	expired: "outbox row expired",
 	dropped: "outbox row dropped, because its namespace was deleted",
+	late:    "outbox row parked, because its namespace had been deleted",
+	refused: "outbox row could not cancel or reschedule another",
 }
 
 // count adds the results of a batch to the metrics and the log, and returns how many rows have each.

@@ -24,12 +24,15 @@ const (
 	parked    result = "parked"
 	absent    result = "absent" // the namespace or target does not exist now, and the row is retried
 	// Rows with these results have ended without being published.
-	expired result = "expired"
-	dropped result = "dropped" // the namespace was deleted after the row was inserted
+	expired   result = "expired"
+	dropped   result = "dropped"   // the namespace was deleted after the row was inserted
+	late      result = "late"      // it was deleted before that; the row is also parked
+	cancelled result = "cancelled" // by a change
+	refused   result = "refused"   // the row is a change that cannot be carried out
 )
 
 // ends reports whether a row with this result is done with, so that the next row of its ordering key may follow.
-func (r result) ends() bool { return r == published || r == expired || r == dropped }
+func (r result) ends() bool { return !slices.Contains([]result{unsent, failed, parked, absent}, r) }
 
 // row is a claimed row.
 type row struct {
@@ -48,18 +51,20 @@ type row struct {
 	Namespace                *string // nil: that of the relay
 	Named                    bool    // the row itself has the namespace
 	Versions                 map[string][]byte
+	Cancels                  bool
 
 	unreadable string // why the content could not be decoded
 	postponed  bool   // the content was not read, for lack of time
 
-	fresh    bool      // no earlier try can have been accepted
-	tooNew   bool      // the cluster has refused it until its upgrade is finished
-	firstTry time.Time // time of the first try, on this process's clock
+	fresh       bool      // no earlier try can have been accepted
+	notAccepted bool      // nor can this one
+	firstTry    time.Time // time of the first try, on this process's clock
 	// submitBy is the deadline after which Sealane refuses the row's next request, which keeps a late retry from
 	// creating a duplicate. It is nil if the row is sent as a possible duplicate.
 	submitBy *time.Time
 	result   result
 	detail   string // the entry, event or message ID if published, else the error
+	eventID  string // the ID that receivers get, if published
 }
 
 // claim reserves the rows of a batch for timeout, so that other relays skip them, and counts the try. It returns all
@@ -68,16 +73,29 @@ type row struct {
 // decoded, which is parked once it is the first of its run.
 func (d *Database) claim(ctx context.Context, b *batch, timeout time.Duration) (rows []row, runs [][]*row, err error) {
 	now := time.Now()
+	args := []any{slices.Concat(b.runs...), timeout}
+	allowed := `true`
+	if b.form.Current {
+		// The table may have changed hands since the last survey.
+		allowed = `NOT EXISTS (SELECT FROM sealane_outbox_state WHERE cluster NOT IN ('', $3) AND place = ` + place + `)`
+		args = append(args, b.form.self.ClusterId)
+	}
+	if b.changes {
+		allowed += ` AND NOT EXISTS (
+    SELECT FROM sealane_outbox subject WHERE subject.id = coalesce(o.cancels, o.reschedules)
+    AND (coalesce(subject.namespace, $4) = '' OR $5 NOT IN ('*', coalesce(subject.namespace, $4))))`
+		args = append(args, b.form.unnamed(), b.form.relay.serves())
+	}
 	// The content is read separately: PostgreSQL would hold the row locks while it waits to send a large result to a
 	// relay that has frozen.
 	claimed, err := query[claimID](ctx, d, `
 UPDATE sealane_outbox
 SET tries = tries + 1, first_tried_at = coalesce(first_tried_at, now()), next_try_at = now() + $2::interval
 WHERE id = ANY (ARRAY(
-  SELECT id FROM sealane_outbox
-  WHERE id = ANY ($1) AND published_at IS NULL AND parked_at IS NULL AND `+b.form.due()+`
+  SELECT id FROM sealane_outbox o
+  WHERE id = ANY ($1) AND published_at IS NULL AND parked_at IS NULL AND `+b.form.due()+` AND `+allowed+`
   FOR NO KEY UPDATE SKIP LOCKED))
-RETURNING id, tries, seq, first_tried_at = now()`, slices.Concat(b.runs...), timeout)
+RETURNING id, tries, seq, first_tried_at = now()`, args...)
 	if len(claimed) == 0 {
 		return nil, nil, err
 	}
@@ -142,13 +160,15 @@ WHERE o.id = r.id AND o.tries = r.tries AND published_at IS NULL RETURNING n - 1
 //
 // A row that has ended gets a published_at and no published_id, so that relays of every release pass over it. A row
 // that cannot have been accepted keeps no first_tried_at, so that a long wait does not make it a possible duplicate.
-func (d *Database) settle(ctx context.Context, rows []row) error {
+func (d *Database) settle(ctx context.Context, f form, rows []row) error {
 	n := len(rows)
 	ids, results, details := make([]string, n), make([]string, n), make([]string, n)
 	tries, backoffs := make([]int, n), make([]time.Duration, n)
-	untried := make([]bool, n)
+	untried, ended, eventIDs := make([]bool, n), make([]bool, n), make([]string, n)
 	for i, r := range rows {
-		untried[i] = r.fresh && (r.result == unsent || r.result == absent || r.tooNew)
+		untried[i] = r.fresh && (r.result == unsent || r.notAccepted)
+		ended[i] = r.result.ends()
+		eventIDs[i] = r.eventID
 		ids[i] = r.ID
 		results[i] = string(r.result)
 		details[i] = strings.Map(storable, r.detail)
@@ -159,19 +179,21 @@ func (d *Database) settle(ctx context.Context, rows []row) error {
 		backoffs[i] = min(minBackoff<<min(max(r.Tries-1, 0), 16), maxBackoff)
 	}
 	_, err := d.exec(ctx, `
-UPDATE sealane_outbox o SET
-  published_at   = CASE WHEN result IN ('published', 'expired', 'dropped') THEN now() END,
+UPDATE sealane_outbox o SET `+since(f.Current, `
+  published_event_id = nullif(r.event_id, ''),
+  due_at         = CASE WHEN ended AND result <> 'published' THEN now() END,`, ``)+`
+  published_at   = CASE WHEN ended THEN now() END,
   published_id   = CASE result WHEN 'published' THEN detail END,
-  parked_at      = CASE result WHEN 'parked' THEN now() END,
+  parked_at      = CASE WHEN result IN ('parked', 'late') THEN now() END,
   last_error     = CASE result WHEN 'published' THEN NULL WHEN 'unsent' THEN last_error ELSE detail END,
   next_try_at    = CASE WHEN result = 'unsent' AND o.tries = 1 THEN '-infinity'
                         WHEN result IN ('failed', 'absent') THEN now() + backoff ELSE now() END,
   tries          = CASE result WHEN 'unsent' THEN o.tries - 1 ELSE o.tries END,
   first_tried_at = CASE WHEN untried THEN NULL ELSE first_tried_at END
-FROM unnest($1::uuid[], $2::text[], $3::text[], $4::int[], $5::interval[], $6::bool[])
-  r(id, result, detail, tries, backoff, untried)
+FROM unnest($1::uuid[], $2::text[], $3::text[], $4::int[], $5::interval[], $6::bool[], $7::bool[], $8::text[])
+  r(id, result, detail, tries, backoff, untried, ended, event_id)
 WHERE o.id = r.id AND (o.tries = r.tries OR result = 'published') AND published_at IS NULL`, ids, results, details,
-		tries, backoffs, untried)
+		tries, backoffs, untried, ended, eventIDs)
 	return err
 }
 

@@ -14,13 +14,13 @@ import (
 const probeWait = 3 * time.Second
 
 // followCommits calls committed after commits that add rows, until the context ends.
-func (r *Relay) followCommits(ctx context.Context, committed func()) {
+func (r *Relay) followCommits(ctx context.Context, home string, committed func()) {
 	noNotifications := sync.OnceFunc(func() {
 		r.log.Warn("outbox notifications do not arrive, as behind a connection pooler in transaction mode; "+
 			"rows are found by polling", "poll_interval", r.options.PollInterval)
 	})
 	for ; ctx.Err() == nil; wait.Idle(ctx, nil, time.Second) {
-		r.databaseFailed(ctx, r.db.listen(ctx, r.identity.home, committed, noNotifications))
+		r.databaseFailed(ctx, r.db.listen(ctx, home, committed, noNotifications))
 	}
 }
 

@@ -35,6 +35,10 @@ type Failure struct {
 type Ended struct {
 	Expired int64 `json:"expired"`
 	Dropped int64 `json:"dropped"`
+	// Cancelled counts the rows that another row has cancelled before they were published. Refused counts the rows that
+	// could not cancel or reschedule another.
+	Cancelled int64 `json:"cancelled"`
+	Refused   int64 `json:"refused"`
 }
 
 // Status is the state of an outbox.
@@ -44,6 +48,8 @@ type Status struct {
 	*Ended
 	// Namespace is the namespace that is recorded for rows which name none.
 	Namespace string `json:"namespace,omitempty"`
+	// Cluster is the ID of the cluster that owns the table.
+	Cluster string `json:"cluster,omitempty"`
 	// Stranded says why rows wait although nothing has failed.
 	Stranded string    `json:"stranded,omitempty"`
 	Failures []Failure `json:"failures"`
@@ -94,7 +100,10 @@ func (d *Database) Status(ctx context.Context, limit int) (Status, error) {
 	if err != nil {
 		return Status{}, err
 	}
-	f, err := d.readForm(ctx, identity{})
+	f, err := d.readForm(ctx)
+	if err == nil {
+		f.contested, err = d.enlist(ctx, f)
+	}
 	if err != nil {
 		return Status{}, err
 	}
@@ -106,9 +115,19 @@ func (d *Database) Status(ctx context.Context, limit int) (Status, error) {
 	if s.Stranded, err = d.stranded(ctx, f); err != nil {
 		return Status{}, err
 	}
+	if f.Current {
+		o, err := d.readOwner(ctx)
+		if err != nil {
+			return Status{}, err
+		}
+		if o.holds() {
+			s.Cluster = o.Cluster
+		}
+	}
 	if f.Indexed {
 		ended, err := query[Ended](ctx, d, `
-SELECT count(*) FILTER (WHERE last_error LIKE 'expired:%'), count(*) FILTER (WHERE last_error LIKE 'dropped:%')
+SELECT count(*) FILTER (WHERE last_error LIKE 'expired:%'), count(*) FILTER (WHERE last_error LIKE 'dropped:%'),
+  count(*) FILTER (WHERE last_error LIKE 'cancelled:%'), count(*) FILTER (WHERE last_error LIKE 'refused:%')
 FROM sealane_outbox WHERE published_at IS NOT NULL AND published_id IS NULL`)
 		if err != nil {
 			return Status{}, err
@@ -126,7 +145,7 @@ FROM sealane_outbox WHERE published_at IS NOT NULL AND published_id IS NULL`)
 // key.
 func (d *Database) failures(ctx context.Context, f form, key string, limit int) ([]Failure, error) {
 	return query[Failure](ctx, d, `
-SELECT id, coalesce(`+f.namespaceColumn()+`, ''), coalesce('stream/' || stream, 'destination/' || destination),
+SELECT id, coalesce(`+f.namespaceColumn()+`, ''), coalesce('stream/' || stream, 'destination/' || destination, 'change'),
   `+key+`, parked_at IS NOT NULL, tries, last_error
 FROM (
   SELECT * FROM sealane_outbox WHERE `+keyed+` AND parked_at IS NULL
@@ -145,7 +164,7 @@ func (d *Database) Retry(ctx context.Context, ids []string, progress func(int)) 
 	// released again, and the loop might never end.
 	for after := int64(0); ; progress(total) {
 		released, err := query[struct{ Seq int64 }](ctx, d, `
-UPDATE sealane_outbox SET parked_at = NULL WHERE id = ANY (ARRAY(
+UPDATE sealane_outbox SET parked_at = NULL, published_at = NULL WHERE id = ANY (ARRAY(
   SELECT id FROM sealane_outbox
   WHERE parked_at IS NOT NULL AND seq > $1 AND ($2 OR id = ANY ($3)) ORDER BY seq LIMIT $4))
 RETURNING seq`, after, len(ids) == 0, ids, chunkRows)
@@ -180,13 +199,17 @@ WHERE id = ANY (ARRAY(
 	}
 }
 
-// cleanUp deletes the rows that were published longer ago than the retention.
-func (d *Database) cleanUp(ctx context.Context, retention time.Duration) error {
+// cleanUp deletes the rows that were both published and due longer ago than the retention. Until then, a change can name
+// them.
+func (d *Database) cleanUp(ctx context.Context, f form, retention time.Duration) error {
+	kept := `greatest(published_at, ` + since(f.Current, `coalesce(due_at, deliver_at)`, `deliver_at`) + `)`
+	order := since(f.Indexed, kept, `published_at`)
 	for {
 		n, err := d.exec(ctx, `
 DELETE FROM sealane_outbox WHERE id = ANY (ARRAY(
-  SELECT id FROM sealane_outbox WHERE published_at < now() - $1::interval
-  ORDER BY published_at LIMIT $2 FOR UPDATE SKIP LOCKED))`, retention, chunkRows)
+  SELECT id FROM sealane_outbox
+  WHERE published_at IS NOT NULL AND parked_at IS NULL AND `+order+` < now() - $1::interval AND `+kept+` < now() - $1
+  ORDER BY `+order+` LIMIT $2 FOR UPDATE SKIP LOCKED))`, retention, chunkRows)
 		if err != nil || n < chunkRows {
 			return err
 		}

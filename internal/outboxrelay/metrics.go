@@ -9,7 +9,7 @@ import (
 
 var (
 	upDesc = prometheus.NewDesc("sealane_outbox_up",
-		"1 if this relay can read and update the outbox table.", nil, nil)
+		"1 if this relay can read and update the outbox table, and its cluster may use it.", nil, nil)
 	pendingDesc = prometheus.NewDesc("sealane_outbox_pending", "Unpublished outbox rows that are not parked.", nil, nil)
 	parkedDesc  = prometheus.NewDesc("sealane_outbox_parked", "Outbox rows that were refused permanently.", nil, nil)
 	lagDesc     = prometheus.NewDesc("sealane_outbox_lag_seconds",
@@ -37,13 +37,14 @@ func NewMetrics() *Metrics {
 	m := &Metrics{
 		rows: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "sealane_outbox_rows_total",
-			Help: "Tries of outbox rows: published, failed or absent (both are retried), parked, expired or dropped.",
+			Help: "Tries of outbox rows: published, failed or absent (both are retried), parked, late, expired, " +
+				"dropped or refused.",
 		}, []string{"result"}),
 		flagged: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "sealane_outbox_possible_duplicates_total", Help: "Outbox rows retried past the idempotency window.",
 		}),
 	}
-	for _, r := range []result{published, failed, absent, parked, expired, dropped} {
+	for _, r := range []result{published, failed, absent, parked, late, expired, dropped, refused} {
 		m.rows.WithLabelValues(string(r))
 	}
 	return m

@@ -54,15 +54,15 @@ func (d *Database) Init(ctx context.Context, namespace string, progress func(str
 	}
 	defer conn.Close(ctx)
 	var f form
-	for !f.Versions {
+	for !f.Current {
 		if _, err := conn.Exec(ctx, readCommitted+";"+outbox.Schema()); err != nil {
 			return err
 		}
-		if f, err = d.readForm(ctx, identity{}); err != nil {
+		if f, err = d.readForm(ctx); err != nil {
 			return err
 		}
 		switch {
-		case f.Versions:
+		case f.Current:
 		case warning == nil:
 			return errors.New("sealane_outbox was not brought up to date; run this as the table's owner")
 		case warning.Code != lockNotAvailable:

@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/internal/catalog"
 )
@@ -21,18 +22,22 @@ const (
 // publishRuns sends runs (consecutive rows of one ordering key) in rounds, to preserve the order within each run. The
 // first round sends the first row of every run, and each further round the next row of the runs whose last row has
 // ended. No round after the first begins past the deadline. It reports whether a round was slow.
-func (r *Relay) publishRuns(ctx context.Context, runs [][]*row, deadline time.Time) (slow bool) {
+func (r *Relay) publishRuns(ctx context.Context, f form, runs [][]*row, deadline time.Time) (slow bool) {
 	for len(runs) > 0 && ctx.Err() == nil {
 		// A node of release 0.14 is sent no part of a call that has versions, so those rows get a call of their own.
-		var plain, versioned []*row
+		var plain, versioned, changes []*row
 		for _, run := range runs {
-			if len(run[0].Versions) > 0 {
-				versioned = append(versioned, run[0])
-			} else {
-				plain = append(plain, run[0])
+			switch first := run[0]; {
+			case first.Stream == "" && first.Destination == "":
+				changes = append(changes, first)
+			case len(first.Versions) > 0:
+				versioned = append(versioned, first)
+			default:
+				plain = append(plain, first)
 			}
 		}
 		start := time.Now()
+		r.change(ctx, f, changes)
 		r.publish(ctx, plain)
 		r.publish(ctx, versioned)
 		slow = slow || time.Since(start) > slowCall
@@ -70,14 +75,14 @@ func (r *Relay) publish(ctx context.Context, rows []*row) {
 	})
 	// Resend the old rows with the real window. Those for which even that has passed are flagged as possible
 	// duplicates, and then sent without a submit_by.
-	late := r.send(ctx, old, func(row *row, e *client.Error) bool {
+	tooOld := r.send(ctx, old, func(row *row, e *client.Error) bool {
 		row.submitBy = nil
 		return e.Reason == "SUBMIT_BY_PASSED"
 	})
-	if len(late) == 0 {
+	if len(tooOld) == 0 {
 		return
 	}
-	flagged, err := r.db.flag(ctx, late)
+	flagged, err := r.db.flag(ctx, tooOld)
 	if r.databaseFailed(ctx, err) || len(flagged) == 0 {
 		return
 	}
@@ -99,22 +104,21 @@ func (r *Relay) send(ctx context.Context, rows []*row, resend func(*row, *client
 		if err != nil { // the whole call failed, which is no reason to park any row
 			row.result = failed
 			row.detail = describe(err)
-			row.tooNew = needsUpgrade(err)
+			row.notAccepted = notAccepted(err)
 			continue
 		}
 		if answers[i].id != "" {
 			row.result = published
 			row.detail = answers[i].id
+			row.eventID = answers[i].eventID
+			row.notAccepted = false
 			continue
 		}
 		row.result = failed
 		row.detail = describe(answers[i].err)
-		row.tooNew = needsUpgrade(answers[i].err)
+		row.notAccepted = notAccepted(answers[i].err)
 		if e, ok := client.AsError(answers[i].err); ok {
 			row.result = row.judge(e)
-			if row.result == absent && e.Metadata["suspended"] != "" {
-				row.detail = suspendedPrefix + row.detail
-			}
 			if row.result == failed && resend != nil && resend(row, e) {
 				picked = append(picked, row)
 			}
@@ -132,6 +136,9 @@ func (r *row) judge(e *client.Error) result {
 	case "NAMESPACE_DELETED":
 		return dropped
 	case "NAMESPACE_NOT_FOUND":
+		if e.Metadata["deleted"] != "" {
+			return late
+		}
 		outcome = absent
 	case "DESTINATION_NOT_FOUND", "STREAM_NOT_FOUND", "LANE_CLOSED":
 		// A customer's targets are created after its namespace, and deleted before it.
@@ -153,13 +160,17 @@ func (r *row) judge(e *client.Error) result {
 	return outcome
 }
 
-func needsUpgrade(err error) bool {
+func notAccepted(err error) bool {
 	e, ok := client.AsError(err)
-	return ok && e.Reason == "UPGRADE_REQUIRED"
+	return ok && (e.Acceptance == sealanev1.Acceptance_NOT_ACCEPTED || e.Reason == "UPGRADE_REQUIRED")
 }
 
 func describe(err error) string {
-	if e, ok := client.AsError(err); ok {
+	e, ok := client.AsError(err)
+	switch {
+	case ok && e.Metadata["suspended"] != "":
+		return suspendedPrefix + e.Error()
+	case ok:
 		return e.Error()
 	}
 	return fmt.Sprint(err)

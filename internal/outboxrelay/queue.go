@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/algorithm/backoff"
 )
 
@@ -17,6 +18,10 @@ const (
 	pageGrowth = 4
 	// slowCall is the duration from which a call counts as slow for every queue that has a row in it.
 	slowCall = time.Second
+	// unlimited is the room of a queue about which Sealane has said nothing.
+	unlimited = 1 << 30
+	// After stuckBatch first tries have failed together, a queue sends a few rows each second until one gets through.
+	stuckBatch = 10
 	// troubleKept is how long an empty queue is remembered as troubled.
 	troubleKept = time.Minute
 	// After a pass that found every ordering key parked, the keys are not scanned again until the table changes or a
@@ -38,9 +43,17 @@ type queue struct {
 
 	// troubled means that its last batch was slow or failed.
 	troubled bool
-	// While the namespace or target is absent, the queue rests for hold between tries, and each try takes a single row.
+	// everRefused means that Sealane has refused one of its rows, so the state of its lanes is worth asking for.
+	everRefused bool
+	// room is how many rows the present scan may take. While there is none, the queue rests between its scans.
+	room       int
 	rest       time.Duration
 	restsUntil time.Time
+	// Some causes of failures show only in a try, such as a shard without a leader. While no row gets through, each scan
+	// takes very few first tries if stuck is set, and one retry after retryRest.
+	stuck     bool
+	retryRest time.Duration
+	retryAt   time.Time
 
 	pass keyPass
 }
@@ -66,9 +79,42 @@ func (q *queue) inFlight(tried bool) *int {
 
 func (q *queue) idle() bool { return q.firstTries+q.retries == 0 }
 
-func (q *queue) toStream() bool {
-	parts := strings.Split(q.name, "/")
-	return parts[len(parts)-2] == "stream"
+// named reports whether the queue's rows have a namespace.
+func (q *queue) named() bool { return strings.Count(q.name, "/") == 2 && q.name[0] != '/' }
+
+// target returns where the queue's rows go. recorded is the namespace of those that have none, unless it is empty.
+func (q *queue) target(recorded string) *sealanev1.OutboxTarget {
+	t := &sealanev1.OutboxTarget{Lanes: q.everRefused}
+	rest, name, _ := strings.CutLast(q.name, "/")
+	if strings.HasSuffix(rest, "stream") {
+		t.Stream = name
+	} else {
+		t.Destination = name
+	}
+	if namespace, _, _ := strings.Cut(rest, "/"); q.named() {
+		t.Namespace = &namespace
+	} else if recorded != "" {
+		t.Namespace = &recorded
+	}
+	return t
+}
+
+// grant sets the room for the next scan, and the rest after it. It reports whether that rest is a short one.
+func (q *queue) grant(room int, refused bool, now time.Time) (short bool) {
+	q.room = room
+	switch {
+	case refused:
+		q.rest = backoff.Next(q.rest, minBackoff, maxBackoff)
+	case q.stuck:
+		q.room = min(room, 2)
+		q.rest = time.Second
+	case room < q.wanted:
+		q.rest = minBackoff // room gathers meanwhile, so that a batch has more than a row or two
+	default:
+		q.rest = 0
+	}
+	q.restsUntil = now.Add(q.rest)
+	return q.rest == minBackoff
 }
 
 // open reports whether the queue is to be scanned.
@@ -81,41 +127,55 @@ func (q *queue) apart(now time.Time) bool {
 	return q.troubled || !q.idle() && now.Sub(q.busySince) > slowCall
 }
 
-// take returns the leading ready rows of runs, up to batchBytes or else one row, and the number of runs that it has
-// dealt with. No run that it returns mixes first tries and retries.
-func (q *queue) take(runs []run) (taken []run, visited int) {
-	room := int64(batchBytes)
-	if q.rest > 0 {
-		room = 0
-	}
+// take returns the leading ready rows of runs, up to most rows, and up to batchBytes or else one row. It also returns the
+// number of runs that it has dealt with. No run that it returns mixes first tries and retries.
+func (q *queue) take(runs []run, most int, now time.Time) (taken []run, visited int) {
+	bytes := int64(batchBytes)
 	for i, r := range runs {
-		if !r[0].Ready || *q.inFlight(r[0].Tried) >= queueBatches {
+		paced := r[0].Tried && q.retryRest > 0
+		if !r[0].Ready || *q.inFlight(r[0].Tried) >= queueBatches || paced && now.Before(q.retryAt) {
 			continue
 		}
-		if len(taken) > 0 && r[0].Bytes > room {
+		if most == 0 || len(taken) > 0 && r[0].Bytes > bytes {
 			return taken, i
 		}
-		room -= r[0].Bytes
+		bytes -= r[0].Bytes
 		n := 1
-		for n < len(r) && r[n].Ready && r[n].Tried == r[0].Tried && r[n].Bytes <= room {
-			room -= r[n].Bytes
+		for n < min(len(r), most) && r[n].Ready && r[n].Tried == r[0].Tried && r[n].Bytes <= bytes && !paced {
+			bytes -= r[n].Bytes
 			n++
 		}
+		if paced {
+			q.retryAt = now.Add(q.retryRest)
+		}
+		most -= n
+		q.room -= n
 		taken = append(taken, r[:n])
 	}
 	return taken, len(runs)
 }
 
 // record notes how a batch went for the queue's rows.
-func (q *queue) record(results []result, slow bool) {
+func (q *queue) record(results []result, tried, slow bool) {
+	failures := 0
+	for _, r := range results {
+		if r == failed || r == absent {
+			failures++
+		}
+	}
 	q.troubled = slow || slices.Contains(results, failed)
+	q.everRefused = q.everRefused || failures > 0
 	switch {
-	case slices.ContainsFunc(results, func(r result) bool { return r != absent && r != unsent }):
-		q.rest = 0
-		q.restsUntil = time.Time{}
-	case slices.Contains(results, absent) && time.Now().After(q.restsUntil):
-		q.rest = backoff.Next(q.rest, minBackoff, maxBackoff)
-		q.restsUntil = time.Now().Add(q.rest)
+	case slices.ContainsFunc(results, func(r result) bool { return r.ends() || r == parked }):
+		if q.stuck {
+			q.restsUntil = time.Time{}
+		}
+		q.stuck = false
+		q.retryRest = 0
+	case tried && failures > 0:
+		q.retryRest = backoff.Next(q.retryRest, minBackoff, maxBackoff)
+	case failures >= stuckBatch:
+		q.stuck = true
 	}
 }
 
@@ -135,6 +195,9 @@ func (s *keyPass) due(now time.Time, changes uint64) bool {
 func (s *keyPass) advance(visited []run, took, last bool) {
 	s.took = s.took || took
 	s.allParked = s.allParked && !slices.ContainsFunc(visited, func(r run) bool { return !r[0].Parked })
+	if !last && len(visited) == 0 {
+		return
+	}
 	if !last {
 		s.after = visited[len(visited)-1][0].Key
 		return

@@ -59,8 +59,8 @@ type Relay struct {
 	changes atomic.Uint64
 	// failing and conditional are the results of the last check of the table and its policies.
 	failing, conditional atomic.Bool
-	identity             identity // set before the first round
-	lastForm             atomic.Pointer[form]
+	surveyFailed         atomic.Bool
+	lastForm             atomic.Pointer[form]   // never nil
 	stranded             atomic.Pointer[string] // the last result of Database.stranded
 
 	mu     sync.Mutex
@@ -72,10 +72,12 @@ func New(db *Database, cluster Cluster, log *slog.Logger, o Options) *Relay {
 	o.PollInterval = cmp.Or(o.PollInterval, DefaultPollInterval)
 	o.ClaimTimeout = cmp.Or(o.ClaimTimeout, DefaultClaimTimeout)
 	o.Retention = cmp.Or(o.Retention, DefaultRetention)
-	return &Relay{
+	r := &Relay{
 		db: db, cluster: cluster, options: o, log: log, metrics: NewMetrics(),
 		memory: semaphore.NewWeighted(maxBytesInFlight), warned: map[string]time.Time{},
 	}
+	r.lastForm.Store(&form{})
+	return r
 }
 
 // Metrics returns the relay's Prometheus collector.
@@ -83,8 +85,10 @@ func (r *Relay) Metrics() *Metrics { return r.metrics }
 
 // Trouble says what may keep rows from being published, or returns "".
 func (r *Relay) Trouble() string {
-	switch {
-	case r.failing.Load() || r.metrics.batchFailed():
+	switch refusal := r.lastForm.Load().refusal; {
+	case refusal != "":
+		return refusal
+	case r.failing.Load() || r.surveyFailed.Load() || r.metrics.batchFailed():
 		return "the table cannot be read or changed"
 	case r.conditional.Load():
 		return PolicyWarning
@@ -99,20 +103,44 @@ func (r *Relay) Trouble() string {
 func (r *Relay) Run(ctx context.Context) {
 	defer r.running.Wait()
 	r.running.Go(func() { r.measureLag(ctx) })
+	self, ok := r.identify(ctx)
+	for ; !ok && ctx.Err() == nil; self, ok = r.identify(ctx) {
+		wait.Idle(ctx, nil, time.Second)
+	}
+	stop := func() {}
+	for ; ctx.Err() == nil; wait.Idle(ctx, nil, surveyInterval) {
+		f, err := r.survey(ctx, self)
+		if r.surveyFailed.Store(err != nil); r.databaseFailed(ctx, err) {
+			continue
+		}
+		switch last := r.lastForm.Swap(&f); {
+		case f.refusal != "":
+			r.warn(ctx, "outbox relay takes no rows", "reason", f.refusal)
+			stop()
+		case f.admitted && !last.admitted:
+			working, cancel := context.WithCancel(ctx)
+			stop = cancel
+			r.running.Go(func() { r.work(working, self) })
+		}
+	}
+	stop()
+	if f := r.lastForm.Load(); f.admitted && f.Current && f.self.InMemory {
+		releasing, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopGrace)
+		defer cancel()
+		_ = r.db.release(releasing, f.self.ClusterId) // otherwise the next cluster waits for a few seconds
+	}
+}
+
+// work does all that only the table's owner may do, until the context ends.
+func (r *Relay) work(ctx context.Context, self identity) {
 	r.running.Go(func() {
 		for ; ctx.Err() == nil; wait.Idle(ctx, nil, min(r.options.Retention, time.Minute)) {
 			r.databaseFailed(ctx, r.expireParked(ctx))
-			r.databaseFailed(ctx, r.db.cleanUp(ctx, r.options.Retention))
+			r.databaseFailed(ctx, r.db.cleanUp(ctx, *r.lastForm.Load(), r.options.Retention))
 		}
 	})
-	for !r.identify(ctx) {
-		wait.Idle(ctx, nil, time.Second)
-		if ctx.Err() != nil {
-			return
-		}
-	}
 	committed := make(chan struct{}, 1)
-	r.running.Go(func() { r.followCommits(ctx, func() { wait.Signal(committed) }) })
+	r.running.Go(func() { r.followCommits(ctx, self.home, func() { wait.Signal(committed) }) })
 	s := &scheduler{
 		Relay:  r,
 		queues: map[string]*queue{},
@@ -124,21 +152,20 @@ func (r *Relay) Run(ctx context.Context) {
 }
 
 // identify asks Sealane for the namespace of the relay's credential, and reports whether it got an answer.
-func (r *Relay) identify(ctx context.Context) bool {
+func (r *Relay) identify(ctx context.Context) (identity, bool) {
 	asking, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	caller, err := r.cluster.GetCaller(asking, &sealanev1.GetCallerRequest{})
 	if err != nil {
 		r.warn(ctx, "outbox relay cannot learn its namespace from Sealane; retrying", "error", describe(err))
-		return false
+		return identity{}, false
 	}
 	anywhere := caller.GetAllNamespaces() || slices.Contains(caller.GetRoles(), "platform")
-	r.identity = identity{home: caller.GetNamespace(), all: r.options.AllNamespaces && anywhere}
 	if r.options.AllNamespaces && !anywhere {
 		r.log.Error("outbox relay serves only its own namespace, because its credential lacks the role platform",
-			"namespace", r.identity.home)
+			"namespace", caller.GetNamespace())
 	}
-	return true
+	return identity{home: caller.GetNamespace(), all: r.options.AllNamespaces && anywhere}, true
 }
 
 // measureLag keeps the lag metrics up to date in the background, so that a scrape never waits for the database. It also
@@ -147,6 +174,12 @@ func (r *Relay) measureLag(ctx context.Context) {
 	var reported time.Time
 	var before reading
 	for ctx.Err() == nil {
+		f := *r.lastForm.Load()
+		if f.refusal != "" {
+			r.metrics.lag.Store(nil)
+			wait.Idle(ctx, nil, time.Second)
+			continue
+		}
 		conditional, err := r.db.checkPolicies(ctx, "SELECT", "UPDATE", "DELETE")
 		if err == nil && !r.conditional.Swap(conditional) && conditional {
 			r.log.Warn(PolicyWarning)
@@ -156,19 +189,21 @@ func (r *Relay) measureLag(ctx context.Context) {
 		}
 		start := time.Now()
 		var now reading
-		f := *cmp.Or(r.lastForm.Load(), &form{})
 		if err == nil {
 			now, err = r.db.lag(ctx, f)
 		}
 		// Only waiting rows raise the question whether a relay is running, so an idle database is not written to.
 		if err == nil && f.Lists && now.Pending > 0 {
-			err = r.db.showPresence(ctx, r.identity)
+			err = r.db.showPresence(ctx, f)
 		}
-		if err == nil {
+		if err == nil && f.Current && now.Parked > 0 {
+			err = r.releaseDeleted(ctx)
+		}
+		if err == nil && f.admitted {
 			err = r.checkStranded(ctx, f)
 		}
 		r.failing.Store(err != nil)
-		if r.databaseFailed(ctx, err) {
+		if r.databaseFailed(ctx, err) || r.surveyFailed.Load() {
 			r.metrics.lag.Store(nil)
 			wait.Idle(ctx, nil, time.Second)
 			continue

@@ -70,11 +70,13 @@ func TestRunsEndAtARowThatIsNotReady(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		queue queue
+		room  int
 		want  [][]string
 	}{
-		{"free", queue{}, [][]string{{"a1"}, {"c1"}, {"d1", "d2"}}},
-		{"retries are slow", queue{retries: queueBatches}, [][]string{{"a1"}, {"d1", "d2"}}},
-		{"namespace is absent", queue{rest: time.Second}, [][]string{{"a1"}}},
+		{"free", queue{}, unlimited, [][]string{{"a1"}, {"c1"}, {"d1", "d2"}}},
+		{"retries are slow", queue{retries: queueBatches}, unlimited, [][]string{{"a1"}, {"d1", "d2"}}},
+		{"little room", queue{}, 3, [][]string{{"a1"}, {"c1"}, {"d1"}}},
+		{"retries rest", queue{retryRest: time.Second, retryAt: time.Now().Add(time.Hour)}, unlimited, [][]string{{"a1"}, {"d1", "d2"}}},
 	} {
 		for _, r := range runs {
 			for i := range r {
@@ -82,7 +84,7 @@ func TestRunsEndAtARowThatIsNotReady(t *testing.T) {
 			}
 		}
 		c.queue.name = "acme/stream/orders"
-		taken, _ := c.queue.take(runs)
+		taken, _ := c.queue.take(runs, c.room, time.Now())
 		var got [][]string
 		for _, r := range taken {
 			p := packer{open: map[batchKind]*batch{}}

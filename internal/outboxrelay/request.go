@@ -7,6 +7,8 @@ import (
 	"maps"
 	"time"
 
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -20,33 +22,58 @@ type Cluster struct {
 	GetCaller    func(context.Context, *sealanev1.GetCallerRequest) (*sealanev1.GetCallerResponse, error)
 	SubmitBatch  func(context.Context, *sealanev1.SubmitBatchRequest) (*sealanev1.SubmitBatchResponse, error)
 	PublishBatch func(context.Context, *sealanev1.PublishBatchRequest) (*sealanev1.PublishBatchResponse, error)
+	CheckOutbox  func(context.Context, *sealanev1.CheckOutboxRequest) (*sealanev1.CheckOutboxResponse, error)
+	// These act in a namespace, or in that of the relay if the name is empty.
+	Cancel     func(ctx context.Context, namespace string, r *sealanev1.CancelRequest) error
+	Reschedule func(ctx context.Context, namespace string, r *sealanev1.RescheduleRequest) error
 }
 
 // Remote is the cluster that a client talks to.
 func Remote(c *client.Client) Cluster {
+	in := func(namespace string) sealanev1.DeliveryServiceClient {
+		if namespace == "" {
+			return c.Delivery()
+		}
+		return c.In(namespace).Delivery()
+	}
 	return Cluster{
-		GetCaller: func(ctx context.Context, r *sealanev1.GetCallerRequest) (*sealanev1.GetCallerResponse, error) {
-			return c.Query().GetCaller(ctx, r)
+		GetCaller:    plain(c.Query().GetCaller),
+		SubmitBatch:  plain(c.Delivery().SubmitBatch),
+		PublishBatch: plain(c.Streams().PublishBatch),
+		CheckOutbox:  plain(c.Delivery().CheckOutbox),
+		Cancel: func(ctx context.Context, namespace string, r *sealanev1.CancelRequest) error {
+			_, err := in(namespace).Cancel(ctx, r)
+			return err
 		},
-		SubmitBatch: func(
-			ctx context.Context, r *sealanev1.SubmitBatchRequest,
-		) (*sealanev1.SubmitBatchResponse, error) {
-			return c.Delivery().SubmitBatch(ctx, r)
-		},
-		PublishBatch: func(
-			ctx context.Context, r *sealanev1.PublishBatchRequest,
-		) (*sealanev1.PublishBatchResponse, error) {
-			return c.Streams().PublishBatch(ctx, r)
+		Reschedule: func(ctx context.Context, namespace string, r *sealanev1.RescheduleRequest) error {
+			_, err := in(namespace).Reschedule(ctx, r)
+			return err
 		},
 	}
 }
 
+// plain gives a call of a gRPC client the signature that it has in a server.
+func plain[Q, A any](call func(context.Context, Q, ...grpc.CallOption) (A, error)) func(context.Context, Q) (A, error) {
+	return func(ctx context.Context, request Q) (A, error) { return call(ctx, request) }
+}
+
 const callTimeout = 15 * time.Second
 
-// answer is Sealane's answer for one row: an entry, event or message ID, or an error.
+// check calls CheckOutbox. A node of release 0.14 lacks that call, and gives an empty answer.
+func (c Cluster) check(ctx context.Context, r *sealanev1.CheckOutboxRequest) (*clusterInfo, error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	resp, err := c.CheckOutbox(ctx, r)
+	if e, ok := client.AsError(err); ok && e.Code == codes.Unimplemented {
+		return &clusterInfo{}, nil
+	}
+	return resp, err
+}
+
+// answer is Sealane's answer for one row: an entry, event or message ID and the ID that receivers get, or an error.
 type answer struct {
-	id  string
-	err error
+	id, eventID string
+	err         error
 }
 
 // call sends rows that are all for streams or all for destinations, and returns an answer for each.
@@ -86,7 +113,8 @@ func (c Cluster) submit(ctx context.Context, rows []*row) (answers []answer, err
 	}
 	resp, err := c.SubmitBatch(ctx, req)
 	for _, r := range resp.GetResults() {
-		answers = append(answers, answer{r.GetSubmitted().GetMessageId(), status.ErrorProto(r.GetError())})
+		id := r.GetSubmitted().GetMessageId()
+		answers = append(answers, answer{id, id, status.ErrorProto(r.GetError())})
 	}
 	return answers, err
 }
@@ -117,7 +145,7 @@ func (c Cluster) publish(ctx context.Context, rows []*row) (answers []answer, er
 	for _, r := range resp.GetResults() {
 		p := r.GetPublished()
 		id := cmp.Or(p.GetEntryId(), p.GetEventId(), p.GetMessageId())
-		answers = append(answers, answer{id, status.ErrorProto(r.GetError())})
+		answers = append(answers, answer{id, p.GetEventId(), status.ErrorProto(r.GetError())})
 	}
 	return answers, err
 }

@@ -39,6 +39,9 @@ func (s source) from(predicate, comparison string) string {
 // queues lists the queues whose names begin with a prefix. The recursion skips through the index from one value to the
 // next, where DISTINCT would read the whole backlog.
 func (d *Database) queues(ctx context.Context, s source, prefix string) ([]struct{ Name string }, error) {
+	if s == changesShare.source {
+		return query[struct{ Name string }](ctx, d, `SELECT target`+s.from(keyed, `= ''`)+` LIMIT 1`)
+	}
 	next := func(predicate string) string {
 		return `(SELECT ` + s.queue + s.from(predicate, `> name`) + ` ORDER BY 1 LIMIT 1)`
 	}
@@ -79,14 +82,15 @@ const (
 )
 
 // due returns the condition for a row whose next try may begin. A relay that has not seen the column versions yet
-// would not read it, and so leaves those rows alone.
+// would not read it, and so leaves those rows alone. Until the cluster's upgrade they get one try, which says why they
+// wait.
 func (f form) due() string {
-	return `(next_try_at <= now() OR ` +
-		f.ifVersions(`next_try_at BETWEEN `+versionsUntried+` AND `+versionsNow, `false`) + `)`
+	latest := since(f.self.Upgraded, versionsNow, versionsUntried)
+	return `(next_try_at <= now() OR ` + since(f.Current, `next_try_at BETWEEN `+versionsUntried+` AND `+latest, `false`) + `)`
 }
 
 func (f form) candidateColumns() string {
-	return `n - 1, id, ` + escapedKey + `, ` + f.ifVersions(`versions_bytes`, `0`) + ` +
+	return `n - 1, id, ` + escapedKey + `, ` + since(f.Current, `versions_bytes`, `0`) + ` +
   octet_length(payload) + octet_length(attributes::text) + octet_length(headers::text) + 1024,
   next_try_at NOT IN ('-infinity', ` + versionsUntried + `), parked_at IS NOT NULL, parked_at IS NULL AND ` + f.due()
 }

@@ -3,6 +3,8 @@ package outboxrelay
 import (
 	"context"
 	"maps"
+	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -34,7 +36,7 @@ type scheduler struct {
 	shared, apart chan struct{} // semaphores
 	wake          chan struct{}
 	form          form
-	surveyed      time.Time
+	rested        <-chan time.Time // ends a short rest of a queue; nil if there is none
 
 	mu      sync.Mutex
 	pending []func()
@@ -56,6 +58,9 @@ func (s *scheduler) run(ctx context.Context, committed chan struct{}) {
 		case <-ctx.Done():
 		case <-s.wake:
 			continue
+		case <-s.rested:
+			s.rested = nil
+			continue
 		case <-committed:
 			followUp = firstFollowUp
 		case <-timer.C:
@@ -65,6 +70,13 @@ func (s *scheduler) run(ctx context.Context, committed chan struct{}) {
 		if followUp < poll {
 			s.changes.Add(1)
 		}
+	}
+}
+
+// wakeAfterRest makes sure of a round soon after a short rest that begins now.
+func (s *scheduler) wakeAfterRest() {
+	if s.rested == nil {
+		s.rested = time.After(minBackoff)
 	}
 }
 
@@ -85,13 +97,8 @@ func (s *scheduler) round(ctx context.Context) (busy bool, err error) {
 		f()
 	}
 	now := time.Now()
-	if now.Sub(s.surveyed) > time.Second {
-		if s.form, err = s.survey(ctx); err != nil {
-			return false, err
-		}
-		s.surveyed = now
-	}
-	for _, share := range s.form.shares(s.identity) {
+	s.form = *s.lastForm.Load()
+	for _, share := range s.form.shares() {
 		served, err := s.serve(ctx, share, now)
 		if err != nil {
 			return false, err
@@ -140,6 +147,10 @@ func (s *scheduler) serve(ctx context.Context, share share, now time.Time) (busy
 
 // scan reads a page of each queue, and starts batches for the rows that are ready.
 func (s *scheduler) scan(ctx context.Context, share share, queues []*queue) (busy bool, err error) {
+	queues, err = s.askRoom(ctx, share, queues)
+	if err != nil || len(queues) == 0 {
+		return false, err
+	}
 	now := time.Now()
 	var all, keyed pages
 	var scanned []*queue
@@ -164,12 +175,16 @@ func (s *scheduler) scan(ctx context.Context, share share, queues []*queue) (bus
 	}
 	p := packer{form: s.form, now: now, open: map[batchKind]*batch{}}
 	for i, q := range queues {
-		taken, _ := q.take(unkeyedRuns[i])
+		most := q.room
+		if k := slices.Index(scanned, q); k >= 0 && len(keyedRuns[k]) > 0 {
+			most = (most + rand.IntN(2)) / 2 // rows with and without a key share even a room of one
+		}
+		taken, _ := q.take(unkeyedRuns[i], most, now)
 		q.wanted = pageGrowth * p.add(q, taken)
 	}
 	for i, q := range scanned {
 		runs := keyedRuns[i]
-		taken, visited := q.take(runs)
+		taken, visited := q.take(runs, q.room, now)
 		q.wanted = max(q.wanted, pageGrowth*p.add(q, taken), pageGrowth*visited)
 		last := visited == len(runs) && len(runs) < keyed.limits[i]
 		q.pass.advance(runs[:visited], len(taken) > 0, last)

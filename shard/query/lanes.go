@@ -156,6 +156,19 @@ func CheckBacklog(l *record.LaneRecord, d *record.Destination, size uint64) *rec
 	return nil
 }
 
+// RoomInLane returns how many more messages a lane takes, or else the rejection that each would get.
+func RoomInLane(r record.Reader, namespace, destination string, slot uint32) (uint64, *record.Rejection, error) {
+	d, _, err := record.NewestDestination(r, namespace, destination)
+	if err != nil {
+		return 0, nil, err
+	}
+	l, _, err := LaneByName(r, namespace, destination, slot)
+	if rej := CheckBacklog(&l, &d, 0); err != nil || rej != nil {
+		return 0, rej, err
+	}
+	return cmp.Or(d.Limits.MaxPending, record.DefaultLaneMessages) - l.Counts.Pending(), nil, nil
+}
+
 // PendingBytes is how many bytes of payload one lane may hold.
 func PendingBytes(d *record.Destination) uint64 {
 	return cmp.Or(d.Limits.MaxPendingBytes, record.DefaultLaneBytes)

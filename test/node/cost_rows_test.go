@@ -33,6 +33,7 @@ var readCosts = []costRow{
 	{constant, byAdmin, "WatchMessage", `{"id": "$dead"}`},
 	{constant, byAdmin, "GetDeadLetter", `{"message_id": "$dead"}`},
 	{constant, byAdmin, "Preflight", `{"id": "$dead", "action": "replay"}`},
+	{constant, byAdmin, "CheckOutbox", `{"targets": [{"stream": "events"}], "receipts": [{"target": {"stream": "events"}, "published_id": "0-1"}]}`},
 	{constant, byAdmin, "WaitPosition", `{"position": "0:1"}`},
 	{constant, byAdmin | byPortal, "TraceEvent", `{"id_or_key": "$event"}`},
 	{wholePass, byAdmin | byPortal, "TraceEvent id_or_key", `{"id_or_key": "rare"}`},

@@ -39,7 +39,11 @@ var isolationCalls = map[string][]string{
 	"DeliveryService/SubmitBatch":  {`{"messages": [{"destination": "$destination"}]}`},
 	"DeliveryService/SubmitStream": {`{"items": [{"message": {"destination": "$destination"}}]}`},
 	"DeliveryService/Cancel":       {`{"id": "$scheduled"}`, `{"id": "$dead"}`, `{"id": "$scheduled", "generation": 7}`},
-	"DeliveryService/Reschedule":   {`{"id": "$scheduled"}`, `{"id": "$dead", "request_id": "r"}`},
+	"DeliveryService/CheckOutbox": {
+		`{"targets": [{"stream": "$stream"}, {"destination": "$destination", "lanes": true}]}`,
+		`{"receipts": [{"target": {"stream": "$stream"}, "published_id": "0-1"}]}`,
+	},
+	"DeliveryService/Reschedule": {`{"id": "$scheduled"}`, `{"id": "$dead", "request_id": "r"}`},
 
 	"DestinationService/ApplyDestination": {
 		`{"name": "copy", "destination": {"http": {"url": "$receiver"}, "subscribe": {"stream": "$stream"}}}`,

@@ -180,12 +180,39 @@ func TestRowsWaitForTheirCustomer(t *testing.T) {
 	check(t, f.restoreCustomer(t.Context(), "suspended"))
 	_, err := f.client.DeleteNamespaceNow(t.Context(), "reused", "left for good")
 	check(t, err)
-	f.commit(orderOf("reused", "k", "3"))
-	f.withCustomers("reused").awaitPublished()
+	f.withCustomers("reused").commit(orderOf("reused", "k", "3"))
+	f.awaitPublished()
 	f.wantOrders("suspended", "1 2")
 	f.wantOrders("unborn", "1 2")
 	f.wantOrders("reused", "3")
 	f.awaitMetric(f.node.HTTP, `sealane_outbox_rows_total{result="dropped"} 2`)
+}
+
+// No relay runs until the name has its next owner.
+func TestLateRowsNeitherReachNorHoldUpTheNextOwner(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t).startNode().withCustomers("reused", "gone")
+	f.commit(orderOf("gone", "k", "parked"))
+	f.exec("UPDATE sealane_outbox SET parked_at = now()")
+	for _, name := range []string{"reused", "gone"} {
+		_, err := f.client.DeleteNamespaceNow(t.Context(), name, "left for good")
+		check(t, err)
+		f.commit(orderOf(name, "k", "late"), orderOf(name, "k", "late"))
+	}
+	f.withCustomers("reused").commit(orderOf("reused", "k", "own"))
+	f.startRelay(forAll, nil)
+	f.awaitPublished()
+	contains(t, f.cli(0, "outbox status -o json"), `"pending": 0,`, `"lag_seconds": 0,`, `"parked": 4,`, `"dropped": 1,`,
+		"was deleted for good before this was written")
+	contains(t, f.cli(0, "outbox retry --all"), "rows released: 4")
+	f.awaitRows(4, "parked_at IS NOT NULL")
+	f.wantOrders("reused", "own")
+
+	// The manual's way to give them to the next owner.
+	f.exec("UPDATE sealane_outbox SET created_at = now() WHERE namespace = 'reused' AND parked_at IS NOT NULL")
+	f.cli(0, "outbox retry --all")
+	f.awaitPublished()
+	f.wantOrders("reused", "own late late")
 }
 
 func TestExpiredRowsBlockNothing(t *testing.T) {

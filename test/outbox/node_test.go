@@ -3,12 +3,10 @@
 package outbox
 
 import (
-	"fmt"
 	"os/exec"
 	"strings"
 	"testing"
 
-	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/outbox"
 	"github.com/sealane/sealane/test/support/programs"
 	"github.com/sealane/sealane/test/support/realnode"
@@ -53,31 +51,4 @@ func TestNodeWithoutDatabaseSaysThatTheOutboxIsIdle(t *testing.T) {
 	t.Parallel()
 	f := (&fixture{t: t}).startNode("--default-subscription-type=stream")
 	f.log.Await(t, "the outbox is idle")
-}
-
-func TestRestoredCopyLeavesTheOutboxAloneUntilItIsResumed(t *testing.T) {
-	t.Parallel()
-	f := newFixture(t).startNode()
-	backup := t.TempDir()
-	f.node.CLI("backup", "create", backup)
-	practice := realnode.New(t, fmt.Sprint("--shards=", partitions), "--outbox-database", f.url)
-	f.cli(0, fmt.Sprintf("backup restore %s --data-dir %s --node-id %s", backup, practice.Dir, practice.ID))
-	f.commit(order("a", "1"))
-	practice.Start()
-	practice.Await(t, "the outbox relay waits")
-
-	stop := f.startRelay(quickly, nil)
-	f.commit(order("a", "2"))
-	f.awaitPublished()
-	f.wantPayloads("a", "1 2")
-	stop()
-	if _, ok := practice.Metrics()["sealane_outbox_up"]; ok {
-		t.Error("the paused copy reports on the outbox")
-	}
-
-	f.commit(order("a", "3"))
-	practice.CLI("cluster", "resume", "--reason", "the live cluster is lost")
-	f.awaitPublished()
-	f.client = practice.Dial(client.Options{})
-	f.wantPayloads("a", "3")
 }

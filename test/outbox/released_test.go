@@ -140,6 +140,7 @@ func checkTakeover(t *testing.T, dump, relay string) {
 	contains(t, f.cli(0, "outbox status -o json"), `"pending": 10,`, `"parked": 1,`, `"possible_duplicates": 1,`,
 		`"expired": 1,`, `"dropped": 1,`, "STREAM_NOT_FOUND", "NAMESPACE_NOT_FOUND", "suspended: ", "LANE_BACKLOG_FULL")
 
+	f.cli(0, "outbox move --addr "+f.node.GRPC) // another cluster has published the rows
 	f.commit(order("k", "new"), orderOf("acme", "k", "new"))
 	f.startRelayOf(relay, f.node.GRPC, "--namespace=*")
 	f.awaitRows(2, "published_at IS NULL")

@@ -74,7 +74,7 @@ func (c *Caller) Enter(namespace string, store NamespaceStore) error {
 // checkSuspended refuses a call in a suspended namespace, unless it only reads or acts for the platform. It returns the
 // error of a missing namespace, so that publishers behave the same whether or not a deletion has a grace period.
 func (c *Caller) checkSuspended(roles Roles) error {
-	if !c.visit.suspended || roles&(Reader|Monitor|Cluster|Platform) != 0 {
+	if !c.visit.suspended || roles&(Reader|Monitor|Cluster|Platform|whileSuspended) != 0 {
 		return nil
 	}
 	return fmt.Errorf("%w: %q is deleted, and can only be read, erased from, or restored", catalog.ErrNamespaceNotFound,

@@ -39,6 +39,8 @@ const (
 	AllNamespaces = Portal << (iota + 1)
 	// HidePayloads keeps payloads, and the texts that may quote them, out of every response.
 	HidePayloads
+	// whileSuspended marks a call that changes something, and still works in a suspended namespace. No caller has it.
+	whileSuspended
 
 	// Anywhere is what lets a caller use its roles in other namespaces than its own.
 	Anywhere = Platform | AllNamespaces
@@ -80,8 +82,9 @@ var calls = map[string]Roles{
 	sealanev1.DeliveryService_Submit_FullMethodName:       Submitter,
 	sealanev1.DeliveryService_SubmitBatch_FullMethodName:  Submitter,
 	sealanev1.DeliveryService_SubmitStream_FullMethodName: Submitter,
-	sealanev1.DeliveryService_Cancel_FullMethodName:       Submitter | Operator | Admin,
-	sealanev1.DeliveryService_Reschedule_FullMethodName:   Submitter | Operator | Admin,
+	sealanev1.DeliveryService_CheckOutbox_FullMethodName:  Submitter,
+	sealanev1.DeliveryService_Cancel_FullMethodName:       Submitter | Operator | Admin | whileSuspended,
+	sealanev1.DeliveryService_Reschedule_FullMethodName:   Submitter | Operator | Admin | whileSuspended,
 
 	sealanev1.QueryService_GetMessage_FullMethodName:            readRoles,
 	sealanev1.QueryService_ListMessages_FullMethodName:          readRoles,

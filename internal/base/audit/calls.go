@@ -55,6 +55,7 @@ var objects = map[string]string{
 	"DeliveryService/Reschedule":   "message",
 	"DeliveryService/Submit":       notAudited,
 	"DeliveryService/SubmitBatch":  notAudited,
+	"DeliveryService/CheckOutbox":  notAudited,
 	"DeliveryService/SubmitStream": notAudited,
 
 	"DestinationService/ApplyDestination":  "destination",

@@ -151,6 +151,18 @@ func (in *Intake) Refusal(namespace string) error {
 	return in.refusal(a, n, now)
 }
 
+// Room returns the Refusal of a namespace, or else how many messages its rate allows now, up to most.
+func (in *Intake) Room(namespace string, most uint64) (uint64, error) {
+	n := in.limited(namespace)
+	if err := in.Refusal(namespace); err != nil || n == nil || !n.Quota.MessagesPerSecond.Set {
+		return most, err
+	}
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	limit := n.Quota.MessagesPerSecond.Max
+	return min(limit-min(in.account(n, time.Now()).rate.use(), limit), most), nil
+}
+
 func (in *Intake) refusal(a *account, n *catalog.Namespace, now time.Time) error {
 	err := a.refusal(n, now)
 	if err != nil && in.cluster.Refused != nil {

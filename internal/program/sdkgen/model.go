@@ -18,7 +18,7 @@ import (
 // methods, or do not offer them.
 var notGenerated = []string{
 	"Submit", "SubmitBatch", "SubmitRaw", "Publish", "PublishBatch", "PublishRaw", "WatchMessage",
-	"ListIssuers", "StartSignIn", "FinishSignIn", "RevokeSignIn",
+	"ListIssuers", "StartSignIn", "FinishSignIn", "RevokeSignIn", "CheckOutbox",
 }
 
 // notRepeatable are the calls whose request_id does not make them safe to repeat: each try of a read needs a new one.

@@ -21,6 +21,9 @@ type Lookup struct {
 // NewLookup begins the lookups of a request that has been received completely.
 func (c *Cache) NewLookup() Lookup { return Lookup{cache: c} }
 
+// NewLocalLookup begins lookups that never wait for the leader, and so may miss the newest definitions.
+func (c *Cache) NewLocalLookup() Lookup { return Lookup{cache: c, asked: true} }
+
 // get returns a cached definition, or reads it. A name that has failed keeps failing for the rest of the request. The
 // definition may arrive at any moment, and later items of an ordering key would then pass the one that was refused.
 func (l *Lookup) get(name objectName, read func() (*Definition, error)) (*Definition, error) {

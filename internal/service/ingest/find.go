@@ -128,7 +128,8 @@ func (s *Service) findEvent(ctx context.Context, text string) (id record.Message
 
 // inStream refuses a request about an event that is not delayed any more, or never was.
 func inStream(id stream.EventID) error {
-	return record.ErrAlreadyTerminal.With("state", "%s: it was appended as the event %s", record.StateDelivered, id)
+	err := record.ErrAlreadyTerminal.With("state", "%s: it was appended as the event %s", record.StateDelivered, id)
+	return apierr.WithMetadata(err, "state", record.StateDelivered.String())
 }
 
 // findMessage parses a message ID, finds the message's shard, and checks that the message is in the caller's namespace.

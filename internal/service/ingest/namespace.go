@@ -3,6 +3,7 @@ package ingest
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -14,6 +15,8 @@ import (
 	"github.com/sealane/sealane/internal/replica/definitions"
 	"github.com/sealane/sealane/policy"
 )
+
+var errLate = errors.New("was deleted for good before this was written")
 
 // enter returns the namespace that an item goes to. It refuses a namespace that the caller may not name, that takes no
 // messages now, or whose name had another owner when the item was written.
@@ -49,6 +52,10 @@ func (s *Service) enter(
 	if absent != nil && !s.groups.Control.Ref.Leads() && lookup.Refresh(ctx) == nil {
 		absent, err = s.checkNamespace(to, needsRecord, createdAt) // another node may just have created it
 	}
+	if errors.Is(absent, errLate) {
+		// A relay takes this for final, so it needs the leader's state. Later items may be for the name's next owner.
+		return to, cmp.Or(lookup.Refresh(ctx), absent)
+	}
 	if absent != nil {
 		return to, e.refuseRest(to, absent)
 	}
@@ -83,6 +90,14 @@ func (s *Service) checkNamespace(name string, needsRecord bool, createdAt policy
 		}
 		if err != nil {
 			return nil, err
+		}
+		late, err := catalog.HasFormer(s.groups.ControlState(), name)
+		if err != nil {
+			return nil, err
+		}
+		if late && (n != nil || needsRecord) {
+			absent = apierr.FieldError("namespace", fmt.Errorf("%w: %q %w", catalog.ErrNamespaceNotFound, name, errLate))
+			return apierr.WithMetadata(absent, "deleted", "true"), nil
 		}
 	}
 	switch {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
+	"errors"
 	"strings"
 	"time"
 
@@ -235,7 +236,10 @@ func (s *Service) Cancel(ctx context.Context, m *sealanev1.CancelRequest) (*seal
 		return nil, err
 	}
 	res, err := r.Do(ctx, replication.Client, cancel)
-	if err = cmp.Or(err, res.Err()); err != nil {
+	if err = cmp.Or(err, res.Err()); errors.Is(err, record.ErrAlreadyTerminal) {
+		err = apierr.WithMetadata(err, "state", res.State.String())
+	}
+	if err != nil {
 		return nil, err
 	}
 	return &sealanev1.CancelResponse{

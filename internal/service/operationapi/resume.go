@@ -14,7 +14,8 @@ import (
 )
 
 // checkResume refuses to lift a pause while messages that it holds back are being cancelled, because those that the
-// cancellation has not reached would be sent. With force it returns a warning instead.
+// cancellation has not reached would be sent. It also refuses to resume a restored cluster beside the live owner of its
+// outbox. With force it returns warnings instead.
 func (s *Service) checkResume(
 	ctx context.Context, m *sealanev1.CreateOperationRequest, op *catalog.RegisterOperation,
 ) (warnings []string, err error) {
@@ -33,15 +34,28 @@ func (s *Service) checkResume(
 	if err != nil || !lifted.Stops() && !afterRestore {
 		return nil, err
 	}
+	force := m.GetResumeCluster().GetForce() || m.GetResumeNamespace().GetForce() || m.GetRestoreNamespace().GetForce()
 	running, err := s.cancellationUnder(op.Params.Namespace)
-	if err != nil || running == "" {
+	switch {
+	case err != nil:
 		return nil, err
+	case running != "" && !force:
+		return nil, fmt.Errorf("%w: %s has not ended; wait for it, cancel it, or set force to send what is left",
+			apierr.ErrCancellationRunning, running)
+	case running != "":
+		warnings = []string{running + " is still cancelling messages, and those that it has not reached are sent now"}
 	}
-	if m.GetResumeCluster().GetForce() || m.GetResumeNamespace().GetForce() || m.GetRestoreNamespace().GetForce() {
-		return []string{running + " is still cancelling messages, and those that it has not reached are sent now"}, nil
+	if !afterRestore {
+		return warnings, nil
 	}
-	return nil, fmt.Errorf("%w: %s has not ended; wait for it, cancel it, or set force to send what is left",
-		apierr.ErrCancellationRunning, running)
+	switch owner := s.OutboxOwner(ctx); {
+	case owner != "" && !force:
+		return nil, fmt.Errorf("%w: the relays of cluster %s are running; stop that cluster, or set force to resume "+
+			"without the outbox", apierr.ErrOutboxInUse, owner)
+	case owner != "":
+		warnings = append(warnings, "the outbox stays with cluster "+owner+", whose relays are running")
+	}
+	return warnings, nil
 }
 
 // cancellationUnder names a running cancellation whose messages only the pause of a namespace holds back, or with an

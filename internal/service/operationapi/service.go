@@ -44,6 +44,9 @@ type Service struct {
 	reader      *read.Reader
 	controller  *controller.Controller
 	upgrader    *upgrade.Upgrader
+
+	// OutboxOwner returns the ID of another cluster whose relays are running on this node's outbox, or "".
+	OutboxOwner func(context.Context) string
 }
 
 // New returns the service.

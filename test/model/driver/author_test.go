@@ -35,7 +35,7 @@ const (
 // weights says how often a kind of step is tried. Most tries of those that need a particular message come to nothing.
 // A kind without a weight is in only a third of the stories, so that the rare ones meet each other there.
 var weights = map[string]int{
-	"publish": 10, "insert": 10, "submit": 7, "apply": 2, "wait": 3, "receiver": 3, "sign up": 1, "upgrade": 2,
+	"publish": 10, "insert": 14, "change row": 7, "submit": 7, "apply": 2, "wait": 3, "receiver": 3, "sign up": 1, "upgrade": 2,
 	"recover": 8, "replay": 10, "replay all": 8, "seek": 4, "resolve": 6, "purge": 10, "repeat": 8, "reschedule": 3,
 	"cancel": 4, "cancel all": 4, "cancel delayed": 2, "withdraw": 3, "reinstate": 3, "erase": 2, "backup": 1, "restore": 4, "apply file": 6,
 	"pause": 3, "resume": 5, "switch on": 5, "resume customer": 6, "restore customer": 8, "resume cluster": 8,
@@ -163,7 +163,7 @@ func (a *author) try(kind model.Step) (best model.Step) {
 // changes reports whether a step has made a difference to the cluster, or will.
 func (a *author) changes(step model.Step, after *model.World) bool {
 	switch s := step.(type) {
-	case model.Wait, model.Backup, model.SaveFile, model.Kill, model.Maintain, model.Insert:
+	case model.Wait, model.Backup, model.SaveFile, model.Kill, model.Maintain, model.Insert, model.ChangeRow:
 		return len(subjects(step, after)) > 1 || !a.can(model.Publish{})
 	case model.Receiver:
 		inUse := slices.ContainsFunc(subjects(step, after), func(f model.Fact) bool {

@@ -63,7 +63,7 @@ func TestModelIsComplete(t *testing.T) {
 // outside has what the model leaves out, by the reason.
 var outside = map[string]string{
 	"It only reads, and shows nothing that the driver does not read elsewhere.": `
-		GetCaller GetPortal GetNamespace GetPlatform GetStream GetEntry GetLane GetDeadLetter GetOverview GetDiskUsage
+		CheckOutbox GetCaller GetPortal GetNamespace GetPlatform GetStream GetEntry GetLane GetDeadLetter GetOverview GetDiskUsage
 		FindEvent SearchNames ListStreams ListLanes ListProfiles ListOperations ListApiKeys ListUncertainAttempts
 		Preflight PreviewApply RevealSecret WaitPosition WatchMessage WatchOperation`,
 

@@ -68,6 +68,7 @@ var values = map[string][]any{
 	"Node":             {nil, 1, 2},
 	"Work":             {"transfer_leadership", "snapshot", "add_shards", "rotate_keys"},
 	"Reschedule.Delay": {nil, 45 * time.Minute, 2 * day},
+	"ChangeRow.Delay":  {nil, 45 * time.Minute, 2 * day},
 	"For": {
 		7 * time.Second, 13 * time.Minute, 67 * time.Minute, 67 * time.Minute, 29*time.Hour + 7*time.Minute,
 		4*day + 7*time.Minute, 8*day + 7*time.Minute, 32*day + 7*time.Minute,
@@ -126,6 +127,8 @@ func (a *author) event(kind model.Step, name string, c *model.Customer) string {
 	switch {
 	case makes && name == "Event":
 		return a.nextEvent()
+	case kindOf(kind) == "change row" && len(a.world.Rows) > 0:
+		return pick(a, a.world.Rows).Event
 	case c == nil || len(c.Events) == 0 || makes && a.IntN(10) > 0:
 		return ""
 	}
@@ -169,6 +172,11 @@ func (a *author) fit(step model.Step) model.Step {
 	case model.Insert:
 		if a.IntN(3) > 0 || !kinds[s.Target].Webhook() {
 			s.Target = ""
+		}
+		return s
+	case model.ChangeRow:
+		if s.Cancel {
+			s.Delay = 0
 		}
 		return s
 	case model.Erase:

@@ -112,4 +112,6 @@ func (c *simulated) wait(p *play, span time.Duration) {
 func (*simulated) look(*play, screens) {}
 
 // canSimulate reports whether simulated nodes can make a step. They have no outbox, which needs a real PostgreSQL.
-func canSimulate(step model.Step) bool { return kindOf(step) != "insert" }
+func canSimulate(step model.Step) bool {
+	return kindOf(step) != "insert" && kindOf(step) != "change row"
+}

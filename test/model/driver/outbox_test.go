@@ -21,6 +21,7 @@ import (
 	"github.com/sealane/sealane/test/support/realnode"
 	"github.com/sealane/sealane/test/support/testcheck"
 	"github.com/sealane/sealane/test/support/testfile"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 func TestMain(m *testing.M) {
@@ -44,14 +45,17 @@ func canPlayInRealTime(step model.Step) bool {
 	return !slices.Contains(leftOut, kindOf(step))
 }
 
-// processes is three nodes from init, each of which relays the outbox of every customer.
+// processes is three nodes from init and a separate relay, each of which relays the outbox of every customer. A second
+// cluster has the same database.
 type processes struct {
 	t     *testing.T
 	site  *realnode.Site
 	conns []*grpc.ClientConn
 	key   string
 	db    *pgx.Conn
-	rows  map[string]string // by their IDs
+	rows  map[string]string // the name of each row's event, by the row's ID
+	url   string
+	relay *realnode.Process
 }
 
 func playWithOutbox(t *testing.T, s story, departures []model.Departure, watch ...func(*play)) (failed *failure) {
@@ -78,7 +82,7 @@ func startProcesses(t *testing.T) *processes {
 	t.Cleanup(server.Crash)
 	url := fmt.Sprintf("postgres://app@/postgres?host=%s&port=5432", dir)
 
-	c := &processes{t: t, site: realnode.InitCluster(t, 3), rows: map[string]string{}}
+	c := &processes{t: t, site: realnode.InitCluster(t, 3), rows: map[string]string{}, url: url}
 	c.db, err = pgx.Connect(t.Context(), url)
 	testcheck.NoError(t, err)
 	c.site.CLI("outbox", "init", "--database", url)
@@ -96,7 +100,22 @@ func startProcesses(t *testing.T) *processes {
 		t.Cleanup(func() { testcheck.NoError(t, conn.Close()) })
 		c.conns = append(c.conns, conn)
 	}
+	testwait.Until(t, "the table's owner", func() bool {
+		return strings.Contains(c.site.CLI("outbox", "status", "--database", url), "belongs to cluster")
+	})
+	c.startRelay()
+	staging := realnode.New(t, "--shards=1", "--outbox-database", url, "--outbox-namespace", "*")
+	staging.Start()
+	staging.Await(t, "takes no rows")
 	return c
+}
+
+func (c *processes) startRelay() {
+	cmd := realnode.Command(c.t, "outbox", "relay", "--database", c.url, "--namespace=*", "--claim-timeout=2s",
+		"--addr", c.site.Nodes[1].GRPC, "--tls-ca", c.site.CA)
+	cmd.Env = []string{"SEALANE_API_KEY=" + c.key}
+	c.relay = realnode.Background(c.t, cmd)
+	c.relay.Await(c.t, "relay started")
 }
 
 func (c *processes) conn(node int) (grpc.ClientConnInterface, string) { return c.conns[node], c.key }
@@ -105,7 +124,11 @@ func (c *processes) intercept(_ *play, step model.Step) (model.Answer, bool) {
 	switch s := step.(type) {
 	case model.Kill:
 		c.site.Nodes[s.Node].Kill()
+		testcheck.NoError(c.t, c.relay.Kill())
 		c.site.Nodes[s.Node].Start()
+		c.startRelay()
+	case model.ChangeRow:
+		testcheck.NoError(c.t, c.change(s))
 	case model.Insert:
 		testcheck.NoError(c.t, pgx.BeginFunc(c.t.Context(), c.db, func(tx pgx.Tx) error { return c.insert(tx, s) }))
 	default:
@@ -140,12 +163,30 @@ func (c *processes) insert(tx pgx.Tx, s model.Insert) error {
 	return err
 }
 
+// change adds a row that cancels or reschedules that of an event.
+func (c *processes) change(s model.ChangeRow) (err error) {
+	for id, event := range c.rows {
+		switch {
+		case event != s.Event:
+		case s.Cancel:
+			_, err = c.db.Exec(c.t.Context(), "INSERT INTO sealane_outbox (cancels) VALUES ($1)", id)
+		default:
+			_, err = c.db.Exec(c.t.Context(), "INSERT INTO sealane_outbox (reschedules, deliver_at) VALUES ($1, $2)",
+				id, now().Add(s.Delay))
+		}
+	}
+	return err
+}
+
 // look reads the state of each row, and the ID of each message that a row has become.
 func (c *processes) look(p *play, seen screens) {
 	const query = `SELECT id::text, coalesce(published_id, ''), stream IS NOT NULL, deliver_at IS NOT NULL,
-		CASE WHEN published_id IS NOT NULL THEN 'published' WHEN published_at IS NOT NULL THEN 'dropped'
-			WHEN parked_at IS NOT NULL THEN 'parked' ELSE 'waiting' END
-		FROM sealane_outbox ORDER BY seq`
+		concat_ws(' ',
+			CASE WHEN published_id IS NOT NULL THEN 'published' WHEN parked_at IS NOT NULL THEN 'parked'
+				WHEN published_at IS NOT NULL THEN split_part(last_error, ':', 1) ELSE 'waiting' END,
+			(SELECT string_agg(CASE WHEN published_id IS NOT NULL THEN 'done' WHEN published_at IS NOT NULL THEN 'refused'
+				ELSE 'waiting' END, ' ' ORDER BY seq) FROM sealane_outbox WHERE o.id IN (cancels, reschedules)))
+		FROM sealane_outbox o WHERE num_nonnulls(stream, destination) = 1 ORDER BY seq`
 	rows, _ := c.db.Query(c.t.Context(), query) // ForEachRow returns the error
 	var id, publishedID, state string
 	var toStream, delayed bool

@@ -15,7 +15,7 @@ var allSteps = []m.Step{
 	m.RevokeKey{}, m.SetQuota{}, m.KeepEvents{},
 	m.Apply{}, m.ChangeURL{}, m.ChangeFilter{}, m.ChooseVersion{}, m.RotateSecret{}, m.SaveFile{}, m.ApplyFile{},
 	m.Repin{}, m.SwitchOff{}, m.SwitchOn{}, m.Pause{}, m.Resume{}, m.ResetCircuit{}, m.Close{}, m.Delete{},
-	m.Publish{}, m.Submit{}, m.Insert{}, m.Repeat{}, m.Reschedule{}, m.Receiver{},
+	m.Publish{}, m.Submit{}, m.Insert{}, m.ChangeRow{}, m.Repeat{}, m.Reschedule{}, m.Receiver{},
 	m.Replay{}, m.ReplayAll{}, m.Recover{}, m.Seek{}, m.Resolve{},
 	m.Cancel{}, m.CancelDelayed{}, m.CancelAll{}, m.Withdraw{}, m.Reinstate{}, m.Purge{}, m.Erase{},
 	m.Wait{}, m.Kill{}, m.Maintain{}, m.Upgrade{}, m.Backup{}, m.Restore{},
@@ -39,6 +39,12 @@ func possible(w *m.World, step m.Step) bool {
 		return w.Platform.HasVersions
 	case m.Insert:
 		return !s.BothVersions || s.Target == "" && versioned(w, s.Content)
+	case m.ChangeRow:
+		row := w.Row(s.Event)
+		if row == nil || row.State != "published" || w.Customers[row.Customer] == nil || row.Target == "" {
+			return row != nil
+		}
+		return possibleFor(w, w.Customers[row.Customer], m.Cancel{Target: row.Target, Event: s.Event})
 	case m.ApplyFile:
 		// The file creates a target again. To change one, there is Apply.
 		return w.File != nil && w.Customers[w.File.Customer] != nil && (w.File.Target.Version == 0 || w.Platform.HasVersions) &&

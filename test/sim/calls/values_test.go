@@ -123,6 +123,7 @@ var values = byKey(map[string]string{
 	// Messages and entries.
 	"payload":         `"$payload"`,
 	"content_type":    `"text/plain"`,
+	"published_id":    `"$message" | "0-1"`,
 	"idempotency_key": `"$unique" | "$unique" | "again"`,
 	"ordering_key":    `"k1" | "k2" | "$unique"`,
 	"SubmitRequest.created_at PublishRequest.created_at": `"${-1s}" | "${-1h}"`,

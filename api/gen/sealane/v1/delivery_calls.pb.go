@@ -66,7 +66,8 @@ type SubmitRequest struct {
 	// the role platform, and an empty one is refused.
 	Namespace *string `protobuf:"bytes,14,opt,name=namespace,proto3,oneof" json:"namespace,omitempty"`
 	// When the message was written, for a sender that may hold it for long. If a namespace of this name has been deleted
-	// for good since then, the submit is refused (NAMESPACE_DELETED), so that the name's next owner never gets it.
+	// for good since then, the submit is refused (NAMESPACE_DELETED), so that the name's next owner never gets it. One
+	// that was written between the deletion and the name's next use gets NAMESPACE_NOT_FOUND, with the metadata `deleted`.
 	CreatedAt     *timestamppb.Timestamp `protobuf:"bytes,15,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -26,14 +26,15 @@ var File_sealane_v1_delivery_service_proto protoreflect.FileDescriptor
 const file_sealane_v1_delivery_service_proto_rawDesc = "" +
 	"\n" +
 	"!sealane/v1/delivery_service.proto\x12\n" +
-	"sealane.v1\x1a\x1cgoogle/api/annotations.proto\x1a\x1fsealane/v1/delivery_calls.proto2\x8d\x04\n" +
+	"sealane.v1\x1a\x1cgoogle/api/annotations.proto\x1a\x1fsealane/v1/delivery_calls.proto\x1a\x1dsealane/v1/outbox_calls.proto2\xfd\x04\n" +
 	"\x0fDeliveryService\x12X\n" +
 	"\x06Submit\x12\x19.sealane.v1.SubmitRequest\x1a\x1a.sealane.v1.SubmitResponse\"\x17\x82\xd3\xe4\x93\x02\x11:\x01*\"\f/v1/messages\x12m\n" +
 	"\vSubmitBatch\x12\x1e.sealane.v1.SubmitBatchRequest\x1a\x1f.sealane.v1.SubmitBatchResponse\"\x1d\x82\xd3\xe4\x93\x02\x17:\x01*\"\x12/v1/messages:batch\x12U\n" +
 	"\fSubmitStream\x12\x1f.sealane.v1.SubmitStreamRequest\x1a .sealane.v1.SubmitStreamResponse(\x010\x01\x12d\n" +
 	"\x06Cancel\x12\x19.sealane.v1.CancelRequest\x1a\x1a.sealane.v1.CancelResponse\"#\x82\xd3\xe4\x93\x02\x1d:\x01*\"\x18/v1/messages/{id}:cancel\x12t\n" +
 	"\n" +
-	"Reschedule\x12\x1d.sealane.v1.RescheduleRequest\x1a\x1e.sealane.v1.RescheduleResponse\"'\x82\xd3\xe4\x93\x02!:\x01*\"\x1c/v1/messages/{id}:rescheduleB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
+	"Reschedule\x12\x1d.sealane.v1.RescheduleRequest\x1a\x1e.sealane.v1.RescheduleResponse\"'\x82\xd3\xe4\x93\x02!:\x01*\"\x1c/v1/messages/{id}:reschedule\x12n\n" +
+	"\vCheckOutbox\x12\x1e.sealane.v1.CheckOutboxRequest\x1a\x1f.sealane.v1.CheckOutboxResponse\"\x1e\x82\xd3\xe4\x93\x02\x15:\x01*\"\x10/v1/outbox:check\x90\x02\x01B9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
 
 var file_sealane_v1_delivery_service_proto_goTypes = []any{
 	(*SubmitRequest)(nil),        // 0: sealane.v1.SubmitRequest
@@ -41,28 +42,32 @@ var file_sealane_v1_delivery_service_proto_goTypes = []any{
 	(*SubmitStreamRequest)(nil),  // 2: sealane.v1.SubmitStreamRequest
 	(*CancelRequest)(nil),        // 3: sealane.v1.CancelRequest
 	(*RescheduleRequest)(nil),    // 4: sealane.v1.RescheduleRequest
-	(*SubmitResponse)(nil),       // 5: sealane.v1.SubmitResponse
-	(*SubmitBatchResponse)(nil),  // 6: sealane.v1.SubmitBatchResponse
-	(*SubmitStreamResponse)(nil), // 7: sealane.v1.SubmitStreamResponse
-	(*CancelResponse)(nil),       // 8: sealane.v1.CancelResponse
-	(*RescheduleResponse)(nil),   // 9: sealane.v1.RescheduleResponse
+	(*CheckOutboxRequest)(nil),   // 5: sealane.v1.CheckOutboxRequest
+	(*SubmitResponse)(nil),       // 6: sealane.v1.SubmitResponse
+	(*SubmitBatchResponse)(nil),  // 7: sealane.v1.SubmitBatchResponse
+	(*SubmitStreamResponse)(nil), // 8: sealane.v1.SubmitStreamResponse
+	(*CancelResponse)(nil),       // 9: sealane.v1.CancelResponse
+	(*RescheduleResponse)(nil),   // 10: sealane.v1.RescheduleResponse
+	(*CheckOutboxResponse)(nil),  // 11: sealane.v1.CheckOutboxResponse
 }
 var file_sealane_v1_delivery_service_proto_depIdxs = []int32{
-	0, // 0: sealane.v1.DeliveryService.Submit:input_type -> sealane.v1.SubmitRequest
-	1, // 1: sealane.v1.DeliveryService.SubmitBatch:input_type -> sealane.v1.SubmitBatchRequest
-	2, // 2: sealane.v1.DeliveryService.SubmitStream:input_type -> sealane.v1.SubmitStreamRequest
-	3, // 3: sealane.v1.DeliveryService.Cancel:input_type -> sealane.v1.CancelRequest
-	4, // 4: sealane.v1.DeliveryService.Reschedule:input_type -> sealane.v1.RescheduleRequest
-	5, // 5: sealane.v1.DeliveryService.Submit:output_type -> sealane.v1.SubmitResponse
-	6, // 6: sealane.v1.DeliveryService.SubmitBatch:output_type -> sealane.v1.SubmitBatchResponse
-	7, // 7: sealane.v1.DeliveryService.SubmitStream:output_type -> sealane.v1.SubmitStreamResponse
-	8, // 8: sealane.v1.DeliveryService.Cancel:output_type -> sealane.v1.CancelResponse
-	9, // 9: sealane.v1.DeliveryService.Reschedule:output_type -> sealane.v1.RescheduleResponse
-	5, // [5:10] is the sub-list for method output_type
-	0, // [0:5] is the sub-list for method input_type
-	0, // [0:0] is the sub-list for extension type_name
-	0, // [0:0] is the sub-list for extension extendee
-	0, // [0:0] is the sub-list for field type_name
+	0,  // 0: sealane.v1.DeliveryService.Submit:input_type -> sealane.v1.SubmitRequest
+	1,  // 1: sealane.v1.DeliveryService.SubmitBatch:input_type -> sealane.v1.SubmitBatchRequest
+	2,  // 2: sealane.v1.DeliveryService.SubmitStream:input_type -> sealane.v1.SubmitStreamRequest
+	3,  // 3: sealane.v1.DeliveryService.Cancel:input_type -> sealane.v1.CancelRequest
+	4,  // 4: sealane.v1.DeliveryService.Reschedule:input_type -> sealane.v1.RescheduleRequest
+	5,  // 5: sealane.v1.DeliveryService.CheckOutbox:input_type -> sealane.v1.CheckOutboxRequest
+	6,  // 6: sealane.v1.DeliveryService.Submit:output_type -> sealane.v1.SubmitResponse
+	7,  // 7: sealane.v1.DeliveryService.SubmitBatch:output_type -> sealane.v1.SubmitBatchResponse
+	8,  // 8: sealane.v1.DeliveryService.SubmitStream:output_type -> sealane.v1.SubmitStreamResponse
+	9,  // 9: sealane.v1.DeliveryService.Cancel:output_type -> sealane.v1.CancelResponse
+	10, // 10: sealane.v1.DeliveryService.Reschedule:output_type -> sealane.v1.RescheduleResponse
+	11, // 11: sealane.v1.DeliveryService.CheckOutbox:output_type -> sealane.v1.CheckOutboxResponse
+	6,  // [6:12] is the sub-list for method output_type
+	0,  // [0:6] is the sub-list for method input_type
+	0,  // [0:0] is the sub-list for extension type_name
+	0,  // [0:0] is the sub-list for extension extendee
+	0,  // [0:0] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_delivery_service_proto_init() }
@@ -71,6 +76,7 @@ func file_sealane_v1_delivery_service_proto_init() {
 		return
 	}
 	file_sealane_v1_delivery_calls_proto_init()
+	file_sealane_v1_outbox_calls_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -24,6 +24,7 @@ const (
 	DeliveryService_SubmitStream_FullMethodName = "/sealane.v1.DeliveryService/SubmitStream"
 	DeliveryService_Cancel_FullMethodName       = "/sealane.v1.DeliveryService/Cancel"
 	DeliveryService_Reschedule_FullMethodName   = "/sealane.v1.DeliveryService/Reschedule"
+	DeliveryService_CheckOutbox_FullMethodName  = "/sealane.v1.DeliveryService/CheckOutbox"
 )
 
 // DeliveryServiceClient is the client API for DeliveryService service.
@@ -46,10 +47,12 @@ type DeliveryServiceClient interface {
 	SubmitStream(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[SubmitStreamRequest, SubmitStreamResponse], error)
 	// Cancels a generation that has no attempt in flight and none unknown. Otherwise it fails with FAILED_PRECONDITION,
 	// TOO_LATE. If the generation has already ended, even by a cancel, it fails with FAILED_PRECONDITION,
-	// ALREADY_TERMINAL, and names the state.
+	// ALREADY_TERMINAL, whose metadata has the state.
 	Cancel(ctx context.Context, in *CancelRequest, opts ...grpc.CallOption) (*CancelResponse, error)
 	// Replaces the current generation with a new one that has other delivery times. It fails in the same cases as Cancel.
 	Reschedule(ctx context.Context, in *RescheduleRequest, opts ...grpc.CallOption) (*RescheduleResponse, error)
+	// Tells a relay of an outbox which cluster this is, and how many rows each target would accept. It changes nothing.
+	CheckOutbox(ctx context.Context, in *CheckOutboxRequest, opts ...grpc.CallOption) (*CheckOutboxResponse, error)
 }
 
 type deliveryServiceClient struct {
@@ -113,6 +116,16 @@ func (c *deliveryServiceClient) Reschedule(ctx context.Context, in *RescheduleRe
 	return out, nil
 }
 
+func (c *deliveryServiceClient) CheckOutbox(ctx context.Context, in *CheckOutboxRequest, opts ...grpc.CallOption) (*CheckOutboxResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CheckOutboxResponse)
+	err := c.cc.Invoke(ctx, DeliveryService_CheckOutbox_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // DeliveryServiceServer is the server API for DeliveryService service.
 // All implementations must embed UnimplementedDeliveryServiceServer
 // for forward compatibility.
@@ -133,10 +146,12 @@ type DeliveryServiceServer interface {
 	SubmitStream(grpc.BidiStreamingServer[SubmitStreamRequest, SubmitStreamResponse]) error
 	// Cancels a generation that has no attempt in flight and none unknown. Otherwise it fails with FAILED_PRECONDITION,
 	// TOO_LATE. If the generation has already ended, even by a cancel, it fails with FAILED_PRECONDITION,
-	// ALREADY_TERMINAL, and names the state.
+	// ALREADY_TERMINAL, whose metadata has the state.
 	Cancel(context.Context, *CancelRequest) (*CancelResponse, error)
 	// Replaces the current generation with a new one that has other delivery times. It fails in the same cases as Cancel.
 	Reschedule(context.Context, *RescheduleRequest) (*RescheduleResponse, error)
+	// Tells a relay of an outbox which cluster this is, and how many rows each target would accept. It changes nothing.
+	CheckOutbox(context.Context, *CheckOutboxRequest) (*CheckOutboxResponse, error)
 	mustEmbedUnimplementedDeliveryServiceServer()
 }
 
@@ -161,6 +176,9 @@ func (UnimplementedDeliveryServiceServer) Cancel(context.Context, *CancelRequest
 }
 func (UnimplementedDeliveryServiceServer) Reschedule(context.Context, *RescheduleRequest) (*RescheduleResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Reschedule not implemented")
+}
+func (UnimplementedDeliveryServiceServer) CheckOutbox(context.Context, *CheckOutboxRequest) (*CheckOutboxResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method CheckOutbox not implemented")
 }
 func (UnimplementedDeliveryServiceServer) mustEmbedUnimplementedDeliveryServiceServer() {}
 func (UnimplementedDeliveryServiceServer) testEmbeddedByValue()                         {}
@@ -262,6 +280,24 @@ func _DeliveryService_Reschedule_Handler(srv interface{}, ctx context.Context, d
 	return interceptor(ctx, in, info, handler)
 }
 
+func _DeliveryService_CheckOutbox_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CheckOutboxRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(DeliveryServiceServer).CheckOutbox(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: DeliveryService_CheckOutbox_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(DeliveryServiceServer).CheckOutbox(ctx, req.(*CheckOutboxRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // DeliveryService_ServiceDesc is the grpc.ServiceDesc for DeliveryService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -284,6 +320,10 @@ var DeliveryService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Reschedule",
 			Handler:    _DeliveryService_Reschedule_Handler,
+		},
+		{
+			MethodName: "CheckOutbox",
+			Handler:    _DeliveryService_CheckOutbox_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

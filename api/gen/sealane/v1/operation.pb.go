@@ -2985,7 +2985,8 @@ func (x *ActivateNode) GetNodeId() string {
 // says which pause remains.
 type ResumeCluster struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Resume although a cancellation of messages is still running. What it has not reached is sent.
+	// Resume although a cancellation of messages is still running. What it has not reached is sent. After a restore,
+	// also resume although another cluster relays the outbox, which then stays with that cluster.
 	Force         bool `protobuf:"varint,1,opt,name=force,proto3" json:"force,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

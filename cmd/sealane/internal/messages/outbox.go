@@ -20,7 +20,8 @@ const (
 
 func outboxCommand(a *cli.App) *cobra.Command {
 	c := cli.Group("outbox", "Publish rows that applications commit to PostgreSQL",
-		outboxInitCommand(a), outboxRelayCommand(a), outboxStatusCommand(a), outboxRetryCommand(a))
+		outboxInitCommand(a), outboxRelayCommand(a), outboxStatusCommand(a), outboxRetryCommand(a),
+		outboxMoveCommand(a))
 	c.PersistentFlags().String("database", "",
 		"PostgreSQL connection string, such as postgres://user@host/database ("+varOutboxDatabase+")")
 	return c
@@ -79,14 +80,19 @@ func printOutboxStatus(a *cli.App, s outboxrelay.Status) error {
 	if a.JSON() {
 		return a.PrintRaw(s)
 	}
-	expired, dropped := "-", "-"
+	ended := []string{"-", "-", "-", "-"}
 	if s.Ended != nil {
-		expired, dropped = fmt.Sprint(s.Expired), fmt.Sprint(s.Dropped)
+		ended = []string{fmt.Sprint(s.Expired), fmt.Sprint(s.Dropped), fmt.Sprint(s.Cancelled), fmt.Sprint(s.Refused)}
 	}
-	totals := cli.NewTable("PENDING", "LAG", "PARKED", "POSSIBLE DUPLICATES", "EXPIRED", "DROPPED")
-	totals.Add(fmt.Sprint(s.Pending), cli.Duration(time.Duration(s.Seconds*float64(time.Second))),
-		fmt.Sprint(s.Parked), fmt.Sprint(s.PossibleDuplicates), expired, dropped)
+	totals := cli.NewTable("PENDING", "LAG", "PARKED", "POSSIBLE DUPLICATES", "EXPIRED", "DROPPED", "CANCELLED", "REFUSED")
+	totals.Add(append([]string{
+		fmt.Sprint(s.Pending), cli.Duration(time.Duration(s.Seconds * float64(time.Second))),
+		fmt.Sprint(s.Parked), fmt.Sprint(s.PossibleDuplicates),
+	}, ended...)...)
 	totals.Print(a.Out)
+	if s.Cluster != "" {
+		fmt.Fprintf(a.Out, "The table belongs to cluster %s.\n", cli.Printable(s.Cluster))
+	}
 	if s.Namespace != "" {
 		fmt.Fprintf(a.Out, "Rows without a namespace belong to %s.\n", s.Namespace)
 	}
