@@ -290,7 +290,10 @@ groups:
     rules:
       - alert: SealaneDown
         # A job that finds pods by their annotations has a name of its own, and also scrapes other programs.
-        expr: (up == 0) * on (job, instance) group_left (cluster_id) sealane:cluster
+        # Separate outbox relays have their own alerts.
+        expr: |
+          (up == 0) * on (job, instance) group_left (cluster_id) sealane:cluster
+          unless on (job, instance) last_over_time(sealane:outbox_up{cluster_id=""}[1d])
         for: 2m
         labels: {severity: page}
         annotations:
@@ -529,28 +532,49 @@ groups:
         annotations:
           summary: "Cluster {{ $labels.cluster_id }}, namespace {{ or $labels.exported_namespace $labels.namespace }}: retention removed unread entries of stream {{ $labels.stream }}."
           description: "The leader's log names the subscriptions, and `sealane stream get {{ $labels.stream }} --namespace {{ or $labels.exported_namespace $labels.namespace }}` shows the limits. Add consumers, or raise retention_maxlen or retention_max_age."
-  # A relay does not name its cluster, so these name the relay. Every relay of a table reports the same lag.
+  # A separate relay does not name its cluster, so the tickets name the relay. Every relay of a table reports the same lag.
   - name: sealane-outbox
     rules:
-      - alert: SealaneOutboxUnreadable
-        expr: sealane_outbox_up == 0
-        for: 5m
-        labels: {severity: ticket}
-        annotations:
-          summary: "The relay on {{ $labels.instance }} cannot read or update its outbox table."
-          description: "Its log says why. Committed rows wait in PostgreSQL."
-      - alert: SealaneOutboxRelaysGone
-        # Without a relay, nothing reports the lag. A pod's successor has another address, so this looks at whole jobs.
+      # The relays that have the same job, Kubernetes namespace and cluster_id count as those of one table. Only a relay
+      # in a node has a cluster_id.
+      - record: sealane:outbox_up
         expr: |
-          group by (job, namespace) (last_over_time(sealane_outbox_up[1d]))
-          unless on (job, namespace) sealane_outbox_up
+          sealane_outbox_up * on (job, instance) group_left (cluster_id) sealane_cluster_info
+          or on (job, instance) (sealane_outbox_up unless on (job, instance) sealane_build_info)
+      - alert: SealaneOutboxStopped
+        # A dead relay has no series, and a pod's successor has another address, so this looks at all relays of the last
+        # day. If no node of a cluster answers, SealaneDown or SealaneClusterGone pages instead.
+        expr: |
+          group by (job, namespace, cluster_id) (
+            last_over_time(sealane:outbox_up{cluster_id=""}[1d])
+            or (last_over_time(sealane:outbox_up[1d]) and on (job, cluster_id) sealane_cluster_info)
+          )
+          unless on (job, namespace, cluster_id) sealane:outbox_up == 1
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: "Job {{ $labels.job }}{{ with $labels.namespace }} in {{ . }}{{ end }}{{ with $labels.cluster_id }}, cluster {{ . }}{{ end }}: no outbox relay works, so no row is published."
+          description: "Committed rows wait in PostgreSQL. The log of a relay that runs says why it cannot use the table. If none runs, start one. If you removed the relays on purpose, silence this alert for a day."
+      - alert: SealaneOutboxRelayFails
+        # This waits longer than SealaneOutboxStopped, so that relays which fail together raise only that alert.
+        expr: |
+          (
+            sealane:outbox_up == 0
+            or (up == 0 and on (job, instance) last_over_time(sealane:outbox_up{cluster_id=""}[1d]))
+          )
+          unless on (job, namespace, cluster_id) ALERTS{alertname="SealaneOutboxStopped",alertstate="firing"}
         for: 10m
         labels: {severity: ticket}
         annotations:
-          summary: "Job {{ $labels.job }}{{ with $labels.namespace }} in {{ . }}{{ end }}: no outbox relay answers any more."
-          description: "Committed rows wait in PostgreSQL. Start a relay. If you removed the relays on purpose, silence this alert for a day."
+          summary: "The relay on {{ $labels.instance }} does not answer, or cannot read or update its outbox table."
+          description: "Its log says why. The other relays of its table publish the rows meanwhile."
       - alert: SealaneOutboxLagging
-        expr: sealane_outbox_lag_seconds > 300
+        expr: |
+          sealane_outbox_lag_seconds > 300
+          unless on (job, instance) (
+            sealane:outbox_up
+            and on (job, namespace, cluster_id) ALERTS{alertname="SealaneOutboxStopped",alertstate="firing"}
+          )
         for: 5m
         labels: {severity: ticket}
         annotations:

@@ -225,7 +225,7 @@ tests:
       - eval_time: 27m
         expr: count without (alertstate, severity) (ALERTS{alertstate="firing"})
         exp_samples:
-          - {labels: '{alertname="SealaneOutboxUnreadable",job="shop"}', value: 1}
+          - {labels: '{alertname="SealaneOutboxStopped",job="shop"}', value: 1}
 
   - name: possible duplicates fire, also if they precede the first scrape
     interval: 1m
@@ -587,13 +587,109 @@ tests:
       - {series: 'sealane_outbox_up{instance="r2",job="relays",namespace="blog"}', values: '1x4 stale'}
       - {series: 'sealane_outbox_up{instance="r3",job="relays",namespace="blog"}', values: '_x8 1x12'}
     promql_expr_test:
-      - eval_time: 12m
+      - eval_time: 9m
         expr: count without (alertstate, severity) (ALERTS{alertstate="firing"})
         exp_samples: []
       - eval_time: 20m
         expr: count without (alertstate, severity) (ALERTS{alertstate="firing"})
         exp_samples:
-          - {labels: '{alertname="SealaneOutboxRelaysGone",job="relays",namespace="shop"}', value: 1}
+          - {labels: '{alertname="SealaneOutboxStopped",job="relays",namespace="shop"}', value: 1}
+
+  - name: one relay of three fails, then all do, and then one recovers, beside a cluster whose relay works
+    interval: 1m
+    input_series:
+      - {series: 'sealane_cluster_info{instance="a1",job="sealane",cluster_id="a"}', values: '1x60'}
+      - {series: 'sealane_outbox_up{instance="a1",job="sealane"}', values: '1x4 0x55'}
+      - {series: 'sealane_cluster_info{instance="a2",job="sealane",cluster_id="a"}', values: '1x60'}
+      - {series: 'sealane_outbox_up{instance="a2",job="sealane"}', values: '1x19 0x40'}
+      - {series: 'sealane_cluster_info{instance="a3",job="sealane",cluster_id="a"}', values: '1x60'}
+      - {series: 'sealane_outbox_up{instance="a3",job="sealane"}', values: '1x21 0x19 1x18'}
+      - {series: 'sealane_cluster_info{instance="b1",job="sealane",cluster_id="b"}', values: '1x60'}
+      - {series: 'sealane_outbox_up{instance="b1",job="sealane"}', values: '1x60'}
+      - {series: 'sealane_outbox_lag_seconds{instance="a3",job="sealane"}', values: '0x21 60+60x19 0x18'}
+    promql_expr_test:
+      - eval_time: 18m
+        expr: count without (alertstate) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="SealaneOutboxRelayFails",severity="ticket",job="sealane",cluster_id="a",instance="a1"}', value: 1}
+      - eval_time: 28m
+        expr: count without (alertstate) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="SealaneOutboxStopped",severity="page",job="sealane",cluster_id="a"}', value: 1}
+      - eval_time: 40m
+        expr: count without (alertstate) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="SealaneOutboxStopped",severity="page",job="sealane",cluster_id="a"}', value: 1}
+      - eval_time: 55m
+        expr: count without (alertstate) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="SealaneOutboxRelayFails",severity="ticket",job="sealane",cluster_id="a",instance="a1"}', value: 1}
+          - {labels: '{alertname="SealaneOutboxRelayFails",severity="ticket",job="sealane",cluster_id="a",instance="a2"}', value: 1}
+
+  - name: a relay fails for good, and the other one now and then
+    interval: 1m
+    input_series:
+      - {series: 'sealane_cluster_info{instance="a1",job="sealane",cluster_id="a"}', values: '1x20'}
+      - {series: 'sealane_outbox_up{instance="a1",job="sealane"}', values: '0x20'}
+      - {series: 'sealane_cluster_info{instance="a2",job="sealane",cluster_id="a"}', values: '1x20'}
+      - {series: 'sealane_outbox_up{instance="a2",job="sealane"}', values: '1 0x2 1 0x2 1 0x2 1 0x2 1 0x3'}
+    promql_expr_test:
+      - eval_time: 15m
+        expr: count without (alertstate) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="SealaneOutboxRelayFails",severity="ticket",job="sealane",cluster_id="a",instance="a1"}', value: 1}
+
+  - name: one separate relay does not answer, and then none does
+    interval: 1m
+    input_series:
+      - {series: 'sealane_cluster_info{instance="a1",job="sealane",cluster_id="a"}', values: '1x40'}
+      - {series: 'sealane_outbox_up{instance="r1",job="sealane-relays"}', values: '1x4 stale'}
+      - {series: 'up{instance="r1",job="sealane-relays"}', values: '1x4 0x35'}
+      - {series: 'sealane_outbox_up{instance="r2",job="sealane-relays"}', values: '1x19 stale'}
+      - {series: 'up{instance="r2",job="sealane-relays"}', values: '1x19 0x20'}
+    promql_expr_test:
+      - eval_time: 18m
+        expr: count without (alertstate) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="SealaneOutboxRelayFails",severity="ticket",job="sealane-relays",instance="r1"}', value: 1}
+      - eval_time: 40m
+        expr: count without (alertstate) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="SealaneOutboxStopped",severity="page",job="sealane-relays"}', value: 1}
+
+  - name: the only node with a relay is down in one cluster, and every node in another
+    interval: 1m
+    input_series:
+      - {series: 'sealane_cluster_info{instance="a1",job="sealane",cluster_id="a"}', values: '1x4 stale'}
+      - {series: 'sealane_outbox_up{instance="a1",job="sealane"}', values: '1x4 stale'}
+      - {series: 'up{instance="a1",job="sealane"}', values: '1x4 0x15'}
+      - {series: 'sealane_cluster_info{instance="a2",job="sealane",cluster_id="a"}', values: '1x20'}
+      - {series: 'sealane_cluster_info{instance="b1",job="sealane",cluster_id="b"}', values: '1x4 stale'}
+      - {series: 'sealane_outbox_up{instance="b1",job="sealane"}', values: '1x4 stale'}
+      - {series: 'up{instance="b1",job="sealane"}', values: '1x4 0x15'}
+    promql_expr_test:
+      - eval_time: 20m
+        expr: count without (alertstate) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="SealaneOutboxStopped",severity="page",job="sealane",cluster_id="a"}', value: 1}
+          - {labels: '{alertname="SealaneDown",severity="page",job="sealane",cluster_id="a",instance="a1"}', value: 1}
+          - {labels: '{alertname="SealaneDown",severity="page",job="sealane",cluster_id="b",instance="b1"}', value: 1}
+
+  - name: one relay is removed on purpose, and later the last
+    interval: 1m
+    input_series:
+      - {series: 'sealane_cluster_info{instance="a1",job="sealane",cluster_id="a"}', values: '1x30'}
+      - {series: 'sealane_outbox_up{instance="a1",job="sealane"}', values: '1x4 stale'}
+      - {series: 'sealane_cluster_info{instance="a2",job="sealane",cluster_id="a"}', values: '1x30'}
+      - {series: 'sealane_outbox_up{instance="a2",job="sealane"}', values: '1x19 stale'}
+    promql_expr_test:
+      - eval_time: 19m
+        expr: count without (alertstate) (ALERTS{alertstate="firing"})
+        exp_samples: []
+      - eval_time: 30m
+        expr: count without (alertstate) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="SealaneOutboxStopped",severity="page",job="sealane",cluster_id="a"}', value: 1}
 
   - name: a node that crashes twice reports the same count twice
     interval: 1m

@@ -53,7 +53,8 @@ var causes = map[string]string{
 	"GroupGivesUp": "subscription_failed_age_seconds 10 namespace=n subscription=g result=dead_lettered; " +
 		"subscription_failed_age_seconds 10 namespace=n subscription=g result=expired",
 	"StreamDropsUnread":        "stream_dropped_unread_age_seconds 10 namespace=n stream=s",
-	"OutboxUnreadable":         "outbox_up 0",
+	"OutboxStopped":            "outbox_up 0",
+	"OutboxRelayFails":         "outbox_up 0, outbox_up 1 instance=old",
 	"OutboxLagging":            "outbox_lag_seconds 400",
 	"OutboxRowsParked":         "outbox_parked 1",
 	"OutboxPossibleDuplicates": "outbox_possible_duplicate_age_seconds 10",
@@ -61,7 +62,7 @@ var causes = map[string]string{
 	// stands in no election.
 	"LeadershipsFlap": "unplanned_elections_total 1+10, shard_leading 1 shard=0",
 	// A missing series is the cause of these, which alerts_test.yaml covers.
-	"Down": "", "ClusterGone": "", "NoNodes": "", "FindingsMissing": "", "OutboxRelaysGone": "",
+	"Down": "", "ClusterGone": "", "NoNodes": "", "FindingsMissing": "",
 }
 
 // Each alert fires for a pod that has its cause from its first scrape on, and not for the cluster beside it, which lacks
@@ -112,7 +113,7 @@ func newPodTest(alert string, wait time.Duration, cause string) map[string]any {
 		input = append(input, job.series("new", "sealane_"+words[0], fromStart(words[1]), words[2:]...))
 	}
 	labels := fmt.Sprintf(`{alertname=%q,cluster_id="c"}`, alert)
-	if strings.Contains(alert, "Outbox") {
+	if strings.Contains(alert, "Outbox") && !strings.Contains(cause, "outbox_up") { // only that gets a node's cluster
 		labels = fmt.Sprintf(`{alertname=%q}`, alert)
 	}
 	return object{

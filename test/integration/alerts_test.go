@@ -44,9 +44,9 @@ var withoutCluster = map[string]struct {
 	operators []string
 	summary   string // its beginning, if it can name no cluster or relay
 }{
-	"SealaneClusterGone":      {operators: []string{"ignoring (instance, cluster_id)"}},
-	"SealaneNoNodes":          {[]string{"absent"}, "Prometheus "},
-	"SealaneOutboxRelaysGone": {[]string{"group by (job, namespace)", "on (job, namespace)"}, "Job {{ $labels.job }}"},
+	"SealaneClusterGone":   {operators: []string{"ignoring (instance, cluster_id)"}},
+	"SealaneNoNodes":       {[]string{"absent"}, "Prometheus "},
+	"SealaneOutboxStopped": {summary: "Job {{ $labels.job }}"},
 }
 
 type ruleGroup struct {
