@@ -1,13 +1,13 @@
 package server
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"time"
 
 	"github.com/sealane/sealane/internal/base/access"
 	"github.com/sealane/sealane/internal/base/apierr"
+	"github.com/sealane/sealane/internal/base/config"
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/listener/frontend"
 	"github.com/sealane/sealane/internal/outboxrelay"
@@ -33,7 +33,7 @@ func (n *Node) startOutbox(services *frontend.Services) error {
 		Cancel:       inNamespace(services.Delivery.Cancel),
 		Reschedule:   inNamespace(services.Delivery.Reschedule),
 	}
-	namespace := cmp.Or(n.cfg.OutboxNamespace, catalog.DefaultNamespace)
+	namespace := config.RelayedOutbox(n.cfg).Namespace
 	options := outboxrelay.Options{Retention: n.cfg.OutboxRetention}
 	caller := access.Local(namespace)
 	if namespace == outboxrelay.AllNamespaces {
