@@ -2,7 +2,8 @@
 // published if and only if the transaction commits.
 //
 // Create the table with [Schema] or `sealane outbox init`, and add rows with [Insert], [InsertSQL] or [InsertTx].
-// They are published by `sealane outbox relay`, or by a node that has an outbox database. See docs/guides/outbox.md.
+// They are published by `sealane outbox relay`, or by a node that has an outbox database. [Cancel] and [Reschedule]
+// change an earlier row. See docs/guides/outbox.md.
 package outbox
 
 import (
@@ -80,18 +81,25 @@ type Execer interface {
 // tx.Statement.ConnPool. It refuses a value without a Commit method, and a connection pool that has one, because a row
 // inserted outside a transaction would be published even if the caller's work failed.
 func InsertTx(ctx context.Context, tx Execer, m Message) (string, error) {
-	if _, ok := tx.(interface{ Commit() error }); !ok {
-		return "", fmt.Errorf("outbox: %T is not a transaction", tx)
-	}
-	// Some libraries give their pool a Commit method that does nothing, so that it has the interface of a transaction.
-	// Others wrap a pool, and do send statements to a transaction. PostgreSQL refuses LOCK outside a transaction, and
-	// the INSERT takes the same lock anyway.
-	if !embedsTx(tx) {
-		if _, err := tx.ExecContext(ctx, "LOCK TABLE sealane_outbox IN ROW EXCLUSIVE MODE"); err != nil {
-			return "", fmt.Errorf("outbox: check that %T is a transaction: %w", tx, err)
+	return insert(ctx, inTransaction(tx), m)
+}
+
+// inTransaction returns a function that runs a statement on tx, unless tx is not a transaction.
+func inTransaction(tx Execer) execFunc[sql.Result] {
+	return func(ctx context.Context, statement string, args ...any) (sql.Result, error) {
+		if _, ok := tx.(interface{ Commit() error }); !ok {
+			return nil, fmt.Errorf("%T is not a transaction", tx)
 		}
+		// Some libraries give their pool a Commit method that does nothing, so that it has the interface of a
+		// transaction. Others wrap a pool, and do send statements to a transaction. PostgreSQL refuses LOCK outside a
+		// transaction, and the INSERT takes the same lock anyway.
+		if !embedsTx(tx) {
+			if _, err := tx.ExecContext(ctx, "LOCK TABLE sealane_outbox IN ROW EXCLUSIVE MODE"); err != nil {
+				return nil, fmt.Errorf("check that %T is a transaction: %w", tx, err)
+			}
+		}
+		return tx.ExecContext(ctx, statement, args...)
 	}
-	return insert(ctx, tx.ExecContext, m)
 }
 
 // embedsTx reports whether a value has a method that only *sql.Tx has, and lacks one that *sql.DB and *sql.Conn have.
@@ -116,9 +124,9 @@ INSERT INTO sealane_outbox (id, stream, destination, payload, content_type, orde
 VALUES ($1, nullif($2, ''), nullif($3, ''), coalesce($4::bytea, ''), $5, $6, $7, $8, $9, $10, $11, $12, $13, $14`
 )
 
-func insert[R any](
-	ctx context.Context, exec func(context.Context, string, ...any) (R, error), m Message,
-) (string, error) {
+type execFunc[R any] = func(context.Context, string, ...any) (R, error)
+
+func insert[R any](ctx context.Context, exec execFunc[R], m Message) (string, error) {
 	id, err := rowID(m.ID)
 	if err != nil {
 		return "", fmt.Errorf("outbox: ID: %w", err)

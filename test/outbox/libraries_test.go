@@ -76,6 +76,7 @@ func insertThroughNodeDrivers(t *testing.T, site *sdks.Site, drivers ...string) 
 	args := append([]string{db.Host, db.User, db.Password, db.Database}, drivers...)
 	realnode.Run(t, site.Command(t, site.Add(t, "testdata/drivers.mjs"), args...))
 	f.wantOneRowEach(drivers, binaryRow)
+	f.wantEachRowChanged()
 }
 
 // binaryRow describes the row that drivers.mjs and golibraries insert.
@@ -98,6 +99,7 @@ func insertThroughGoLibraries(t *testing.T, modules string) {
 		go get $2 .
 		go run . "$3"`, programs.Root(t), modules, database)
 	f.wantOneRowEach([]string{"gorm", "gorm with prepared statements", "sqlx with lib/pq"}, binaryRow)
+	f.wantEachRowChanged()
 }
 
 // insertThroughPythonLibraries expects only the committed row of each library, with all its fields.
@@ -119,6 +121,20 @@ func insertThroughPythonLibraries(t *testing.T, site *sdks.Site, optional ...str
 	}
 	f.wantOneRowEach(keys, `payload = convert_to('kept é''%s :p1 $1', 'UTF8') AND stream IS NULL
 		AND attributes = '{"a": "b"}' AND deliver_at = '2020-01-02 03:04:05Z' AND expire_at IS NULL`)
+	f.wantEachRowChanged()
+}
+
+// wantEachRowChanged checks that one row reschedules each message and one cancels it, and that no other row changes one.
+func (f *fixture) wantEachRowChanged() {
+	f.t.Helper()
+	messages := f.count("destination IS NOT NULL")
+	changed := f.count(`id IN (SELECT cancels FROM sealane_outbox WHERE deliver_at IS NULL AND expire_at IS NULL)
+		AND id IN (SELECT reschedules FROM sealane_outbox
+			WHERE deliver_at = '2020-02-02 03:04:05Z' AND expire_at = '2021-01-02 03:04:05Z')`)
+	changes := f.count("cancels IS NOT NULL OR reschedules IS NOT NULL")
+	if changed != messages || changes != 2*messages {
+		f.t.Errorf("%d changes of %d messages, want 2 for each of %d", changes, changed, messages)
+	}
 }
 
 // wantOneRowEach checks that each ordering key has exactly one row, and that the row meets the condition.

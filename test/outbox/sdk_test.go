@@ -6,7 +6,12 @@ import (
 	"os"
 	"testing"
 
+	"github.com/jackc/pgx/v5"
+	"google.golang.org/protobuf/proto"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/test/support/doctest"
+	"github.com/sealane/sealane/test/support/realnode"
 	"github.com/sealane/sealane/test/support/sdks"
 )
 
@@ -18,6 +23,10 @@ func TestInsertFromOtherLanguages(t *testing.T) {
 		insertThroughNodeDrivers(t, site, "pg", "pg-wrapper", "pg-autocommit", "knex", "postgres.js", "postgres.js-reserved")
 	})
 	t.Run("python-libraries", func(t *testing.T) { insertThroughPythonLibraries(t, site) })
+	for _, extension := range []string{".py", ".mjs"} {
+		t.Run("changes"+extension, func(t *testing.T) { changeFromProgram(t, site, "testdata/changes"+extension) })
+		t.Run("values"+extension, func(t *testing.T) { insertWhatIsPublished(t, site, "testdata/values"+extension) })
+	}
 	t.Run("quick", func(t *testing.T) {
 		site := withLibraries(t, site, "quick")
 		t.Run("neon", func(t *testing.T) { insertThroughNodeDrivers(t, site, "neon") })
@@ -55,5 +64,38 @@ func TestInsertFromOtherLanguages(t *testing.T) {
 		f.awaitRows(2, "published_at IS NOT NULL")
 		stop()
 		f.wantPayloads("order-7", `{"id":7}`)
+	}
+}
+
+// insertWhatIsPublished runs a program that gives the same values to publish and to insert, and compares their errors.
+// The relay must then turn each row into the same entry as its publish.
+func insertWhatIsPublished(t *testing.T, site *sdks.Site, program string) {
+	f := newFixture(t).startNode()
+	f.destination(`"retention": "3600s"`)
+	cmd := site.Command(t, site.Add(t, program), "http://"+f.node.HTTP, site.Add(t, "testdata/values.json"))
+	cmd.Env = append(cmd.Env, "SEALANE_OUTBOX_DATABASE="+f.url)
+	realnode.Run(t, cmd)
+	if n := f.count(`headers = '{"x-tenant": "7"}' AND attributes = '{"n": "7"}'`); n != 1 {
+		t.Errorf("%d rows have the numbers of a header and an attribute as text, want 1", n)
+	}
+
+	f.startRelay(quickly, nil)
+	f.awaitPublished()
+	rows, _ := f.db.Query(t.Context(), "SELECT id::text FROM sealane_outbox WHERE stream = 'orders'")
+	ids, err := pgx.CollectRows(rows, pgx.RowTo[string])
+	check(t, err)
+	entries := map[string]*sealanev1.Entry{}
+	for _, e := range f.entries() {
+		entries[e.IdempotencyKey] = e
+		e.EntryId, e.EventId, e.IdempotencyKey, e.PublishedAt = "", "", "", nil
+		delete(e.Attributes, "outbox-id")
+	}
+	if len(ids) == 0 || len(entries) != 2*len(ids) {
+		t.Fatalf("%d entries for %d rows, want 2 for each", len(entries), len(ids))
+	}
+	for _, id := range ids {
+		if relayed, published := entries[id], entries["like-"+id]; !proto.Equal(relayed, published) {
+			t.Errorf("inserted  %v\npublished %v", relayed, published)
+		}
 	}
 }

@@ -1,11 +1,16 @@
 // Writes messages inside the caller's own PostgreSQL transaction, so that they are published only if it commits.
 // `sealane outbox init` creates the table, and `sealane outbox relay` publishes its rows.
-import { checkFields } from "./json.js";
+import { readFields } from "./fields.js";
 import { currentTrace, traced } from "./trace.js";
 import type { Payload, Time } from "./types.js";
-import { encodePayload, encodeVersions, newKey, timestamp } from "./values.js";
+import { encodeMessage, newKey } from "./values.js";
 
-interface Common {
+export interface Times {
+  deliver_at?: Time;
+  expire_at?: Time;
+}
+
+interface Common extends Times {
   /** A UUID, which becomes the idempotency key. Default: a new one. */
   id?: string;
   /** The customer that the row is for. An empty one, or undefined, is an error. Default: the table's own namespace. */
@@ -16,8 +21,6 @@ interface Common {
   attributes?: Record<string, string>;
   traceparent?: string;
   tracestate?: string;
-  deliver_at?: Time;
-  expire_at?: Time;
 }
 
 interface ForStream {
@@ -53,6 +56,12 @@ export interface PostgresTransaction {
 }
 
 type AnyTransaction = Transaction | KnexTransaction | PostgresTransaction;
+
+const timeFields = ["deliver_at", "expire_at"];
+const messageFields = [
+  ...["id", "namespace", "stream", "destination", "payload", "content_type", "ordering_key", "attributes"],
+  ...["traceparent", "tracestate", "event_type", "origin_stream", "versions", "headers", ...timeFields],
+];
 
 // postgres.js encodes a value by the type of its parameter, and would quote JSON text a second time.
 const casts: Record<string, string> = {
@@ -148,32 +157,8 @@ async function insertIfInTransaction(driver: Driver, row: object): Promise<void>
   }
 }
 
-/** Adds a row and resolves to its ID. It does not commit, and it rejects unless a transaction is open. */
-export async function insert(transaction: AnyTransaction, message: Message): Promise<string> {
-  const m: Common & Partial<ForStream & ForDestination> = traced(message, currentTrace());
-  checkFields(m);
-  const [payload, content_type] = encodePayload(m.payload, m.content_type);
-  const row = {
-    id: m.id || newKey(), // is the parameter $1
-    stream: m.stream || null,
-    destination: m.destination || null,
-    payload,
-    content_type,
-    ordering_key: m.ordering_key ?? "",
-    attributes: JSON.stringify(m.attributes ?? {}),
-    traceparent: m.traceparent ?? "",
-    tracestate: m.tracestate ?? "",
-    event_type: m.event_type ?? "",
-    origin_stream: m.origin_stream ?? "",
-    headers: JSON.stringify(m.headers ?? {}),
-    deliver_at: timestamp(m.deliver_at) ?? null,
-    expire_at: timestamp(m.expire_at) ?? null,
-    // The first of these columns may have a default, and an older table lacks both.
-    ...(m.namespace && { namespace: m.namespace }),
-    ...(m.versions && { versions: JSON.stringify(encodeVersions(m.versions)) }),
-  };
-  const unknown = Object.keys(m).find((name) => name !== "versions" && !Object.hasOwn(row, name));
-  if (unknown) throw new TypeError(`unknown field ${unknown}`);
+/** The ID must be the row's first property, because it is the parameter $1. */
+async function write<Row extends { id: string }>(transaction: AnyTransaction, row: Row): Promise<string> {
   const driver = driverOf(transaction);
   if (driver.trusted) {
     await execute(driver, insertStatement(Object.keys(row), "$1"), Object.values(row));
@@ -181,4 +166,30 @@ export async function insert(transaction: AnyTransaction, message: Message): Pro
     await insertIfInTransaction(driver, row);
   }
   return row.id;
+}
+
+function rowId(id: string): string {
+  if (/^[\da-f]{8}(-?[\da-f]{4}){4}[\da-f]{8}$/i.test(id)) return String(id);
+  const mistake = /^(evt|msg)_/.test(id) ? " which is an event or message ID;" : "";
+  throw new TypeError(`id is "${id}",${mistake} want the UUID of an outbox row`);
+}
+
+/** Adds a row and resolves to its ID. It does not commit, and it rejects unless a transaction is open. */
+export async function insert(transaction: AnyTransaction, message: Message): Promise<string> {
+  const request = encodeMessage(traced(message, currentTrace()));
+  const { id, payload = "", ...columns } = readFields(request, messageFields);
+  return write(transaction, { id: id ? rowId(id) : newKey(), payload: Buffer.from(payload, "base64"), ...columns });
+}
+
+/**
+ * Adds a row that cancels the message whose ID insert returned, if the transaction commits. It resolves to the ID of
+ * the new row, in which a relay records the outcome.
+ */
+export async function cancel(transaction: AnyTransaction, id: string): Promise<string> {
+  return write(transaction, { id: newKey(), cancels: rowId(id) });
+}
+
+/** Is like cancel, but gives the message new times. No deliver_at means at once, and no expire_at unchanged. */
+export async function reschedule(transaction: AnyTransaction, id: string, times: Times = {}): Promise<string> {
+  return write(transaction, { id: newKey(), reschedules: rowId(id), ...readFields(times, timeFields) });
 }

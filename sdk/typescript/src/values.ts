@@ -3,8 +3,8 @@ import { randomUUID } from "node:crypto";
 import { setMaxListeners } from "node:events";
 import { types } from "node:util";
 import { clearTimeout, setTimeout } from "./clock.js";
-import { toJson } from "./json.js";
-import type { Instant, Payload, Time } from "./types.js";
+import { checkFields, toJson } from "./json.js";
+import type { Instant, Payload, PublishRequest, Time } from "./types.js";
 
 /** Returns a version 7 UUID. Consecutive keys are adjacent in a node's tables, which is cheaper than random ones. */
 export function newKey(): string {
@@ -35,6 +35,15 @@ export function encodeVersions(versions: Record<string, Payload>): Record<string
     if (payload !== undefined) encoded[name] = encodePayload(payload, "", `versions.${name}`)[0].toString("base64");
   }
   return encoded;
+}
+
+/** Returns the fields of a submit, a publish or an outbox row, with the payloads in base64. */
+export function encodeMessage<T extends Partial<PublishRequest>>(message: T) {
+  const fields = respelled(message);
+  checkFields(fields);
+  const [payload, content_type] = encodePayload(fields.payload, fields.content_type);
+  const versions = fields.versions && encodeVersions(fields.versions);
+  return { ...fields, payload: payload.toString("base64"), content_type, versions };
 }
 
 const warned = new Set<string>();

@@ -11,11 +11,10 @@ import {
   SealaneError,
   transient,
 } from "./errors.js";
-import { checkFields } from "./json.js";
 import { currentTrace, traced } from "./trace.js";
 import { type CallOptions, hasResults, type Nodes, Pace, type Transport } from "./transport.js";
 import type { PublishRequest, PublishResponse, Status, SubmitRequest, SubmitResponse } from "./types.js";
-import { encodePayload, encodeVersions, newKey, respelled, timestamp } from "./values.js";
+import { encodeMessage, newKey, timestamp } from "./values.js";
 
 const submitBy = 300_000; // leaves room for clocks that differ between client and node
 const maxItems = 1000;
@@ -67,23 +66,19 @@ class Item {
   corrected = false;
   response?: object;
 
-  constructor(fields: Request) {
-    checkFields(fields);
-    const [payload, content_type] = encodePayload(fields.payload, fields.content_type);
-    const versions = fields.versions && encodeVersions(fields.versions);
+  constructor(message: Request) {
+    const fields = encodeMessage(message);
     this.chosen = !fields.submit_by;
     this.request = {
       ...fields,
-      payload: payload.toString("base64"),
-      versions,
-      content_type,
       idempotency_key: fields.idempotency_key || newKey(),
       submit_by: timestamp(fields.submit_by) ?? "",
       deliver_at: timestamp(fields.deliver_at),
       expire_at: timestamp(fields.expire_at),
       created_at: timestamp(fields.created_at),
     };
-    this.payloadSize = Object.values(versions ?? {}).reduce((sum, v) => sum + v.length, this.request.payload.length);
+    const versions = Object.values<string>(fields.versions ?? {});
+    this.payloadSize = versions.reduce((sum, version) => sum + version.length, fields.payload.length);
   }
 
   /** Records the error of a try, and returns whether another try is worthwhile. */
@@ -177,7 +172,7 @@ export class Writer<T extends Accepted | Published> {
   private async many(requests: Iterable<Request>): Promise<Answer<T>[]> {
     const trace = currentTrace();
     // A bad value throws before anything is sent.
-    const items = Array.from(requests, (fields) => new Item(traced(respelled(fields), trace)));
+    const items = Array.from(requests, (fields) => new Item(traced(fields, trace)));
     await this.sendAll(items);
     return items.map((item) => item.answer<T>());
   }

@@ -1,5 +1,5 @@
 // Inserts through each library that the arguments name. Whatever else a library tries, it commits just one row, whose
-// ordering key is the library's name.
+// ordering key is the library's name, and one row each that reschedules and cancels that row.
 import assert from "node:assert";
 import { once } from "node:events";
 import { connect } from "node:net";
@@ -12,11 +12,23 @@ const settings = { host, port: 5432, user, password, database };
 const path = `${host}/.s.PGSQL.5432`;
 
 const load = async (name) => (await import(name)).default;
-const refuses = (handle, message) => assert.rejects(outbox.insert(handle, message), /outside the transaction/);
+const someId = "7d444840-9dc0-41d1-b245-5ffdce74fad2";
+const times = { deliver_at: new Date("2020-02-02T05:04:05+02:00"), expire_at: "2021-01-02T03:04:05Z" };
+
+async function refuses(handle, message, error = /outside the transaction/) {
+  await assert.rejects(outbox.insert(handle, message), error);
+  await assert.rejects(outbox.reschedule(handle, someId), error);
+  await assert.rejects(outbox.cancel(handle, someId), error);
+}
+
+async function change(transaction, id) {
+  await outbox.reschedule(transaction, id, times);
+  await outbox.cancel(transaction, id);
+}
 
 async function rollBackAndCommit(inTransaction, message) {
   const undone = inTransaction(async (transaction) => {
-    await outbox.insert(transaction, message);
+    await change(transaction, await outbox.insert(transaction, message));
     throw new Error("undone");
   });
   await assert.rejects(undone, /undone/);
@@ -30,7 +42,7 @@ async function rollBackAndCommit(inTransaction, message) {
   await assert.rejects(raced, /undone/);
   await racing;
 
-  await inTransaction((transaction) => outbox.insert(transaction, message));
+  await inTransaction(async (transaction) => change(transaction, await outbox.insert(transaction, message)));
 }
 
 async function refusesEnded(inTransaction, message) {
@@ -38,7 +50,7 @@ async function refusesEnded(inTransaction, message) {
   await inTransaction(async (transaction) => {
     ended = transaction;
   });
-  await assert.rejects(outbox.insert(ended, message), /outside the transaction|has ended|complete|released|Querying/);
+  await refuses(ended, message, /outside the transaction|has ended|complete|released|Querying/);
 }
 
 /** Returns a function that runs work between BEGIN and its COMMIT or ROLLBACK. */
@@ -90,7 +102,8 @@ const libraries = {
     await Promise.all([client.query("ROLLBACK"), refuses(client, message)]);
 
     // A BEGIN that is under way counts.
-    await Promise.all([client.query("BEGIN"), outbox.insert(client, message)]);
+    const [, id] = await Promise.all([client.query("BEGIN"), outbox.insert(client, message)]);
+    await change(client, id);
     await client.query("COMMIT");
     await client.end();
   },

@@ -1,4 +1,5 @@
-"""Inserts two rows through each library: one in a transaction that is rolled back, and one that is committed.
+"""Inserts, reschedules and cancels a row through each library, in a transaction that is rolled back and in one that is
+committed.
 
 A connection without a transaction inserts none. With the argument psycopg2, that library is tested too.
 """
@@ -40,31 +41,54 @@ def message(library: str, end: str) -> dict[str, Any]:
     }
 
 
+TIMES = {"deliver_at": datetime.fromisoformat("2020-02-02T05:04:05+02:00"), "expire_at": "2021-01-02T03:04:05Z"}
+SOME_ID = "7d444840-9dc0-41d1-b245-5ffdce74fad2"
+
+
+def write(target: Any, fields: dict[str, Any]) -> None:
+    row_id = outbox.insert(target, **fields)
+    outbox.reschedule(target, row_id, **TIMES)
+    outbox.cancel(target, row_id)
+
+
+async def write_async(target: Any, fields: dict[str, Any]) -> None:
+    row_id = await outbox.insert_async(target, **fields)
+    await outbox.reschedule_async(target, row_id, **TIMES)
+    await outbox.cancel_async(target, row_id)
+
+
 def both(library: str, target: Any, transaction: Any) -> None:
     with contextlib.suppress(Rollback), transaction():
-        outbox.insert(target, **message(library, "undone"))
+        write(target, message(library, "undone"))
         raise Rollback
     with transaction():
-        outbox.insert(target, **message(library, "kept"))
+        write(target, message(library, "kept"))
 
 
 async def both_async(library: str, target: Any, transaction: Any) -> None:
     with contextlib.suppress(Rollback):
         async with transaction():
-            await outbox.insert_async(target, **message(library, "undone"))
+            await write_async(target, message(library, "undone"))
             raise Rollback
     async with transaction():
         raises(TypeError, "insert_async", outbox.insert, target, **message(library, "never awaited"))
-        await outbox.insert_async(target, **message(library, "kept"))
+        raises(TypeError, "cancel_async", outbox.cancel, target, SOME_ID)
+        raises(TypeError, "reschedule_async", outbox.reschedule, target, SOME_ID)
+        await write_async(target, message(library, "kept"))
 
 
 def refused(target: Any) -> None:
     raises(TypeError, "outside your transaction", outbox.insert, target, stream="orders", ordering_key="refused")
+    for change in (outbox.cancel, outbox.reschedule):
+        raises(TypeError, "outside your transaction", change, target, SOME_ID)
 
 
 async def refused_async(target: Any) -> None:
     with raises(TypeError, "outside your transaction"):
         await outbox.insert_async(target, stream="orders", ordering_key="refused")
+    for change in (outbox.cancel_async, outbox.reschedule_async):
+        with raises(TypeError, "outside your transaction"):
+            await change(target, SOME_ID)
 
 
 @contextlib.contextmanager

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from typing import Any
 
-Row = tuple[str | None, ...]
+Row = tuple[str, ...]
 
 IN_TRANSACTION = 2  # libpq's status of a connection that waits for the next statement of its transaction
 OUTSIDE = "the insert would run outside your transaction; begin one, and pass the connection that has it"

@@ -35,7 +35,7 @@ def respelled(fields: Mapping[str, Any]) -> dict[str, Any]:
     return result
 
 
-def check_namespace(fields: Mapping[str, Any]) -> None:
+def _check_namespace(fields: Mapping[str, Any]) -> None:
     """Refuses a namespace that is given and empty, so that an unset variable cannot select another customer."""
     if "namespace" in fields and not (isinstance(fields["namespace"], str) and fields["namespace"]):
         raise ValueError(f"namespace is {fields['namespace']!r}, want a customer's name")
@@ -117,6 +117,17 @@ def encode_payload(payload: object, content_type: str | None, path: str = "paylo
     if isinstance(payload, str):
         return payload.encode(), content_type or ""
     return _payload_to_json(payload, path).encode(), content_type or "application/json"
+
+
+def encode_message(fields: Mapping[str, Any]) -> dict[str, Any]:
+    """Returns the fields of a submit, a publish or an outbox row, with the payloads in base64."""
+    _check_namespace(fields)
+    request = respelled(fields)
+    payload, request["content_type"] = encode_payload(request.get("payload"), request.get("content_type"))
+    request["payload"] = b2a_base64(payload, newline=False).decode()
+    if versions := request.pop("versions", None):
+        request["versions"] = encode_versions(versions)
+    return request
 
 
 def encode_versions(versions: object) -> dict[str, str]:

@@ -2,7 +2,6 @@
 
 import math
 import re
-from binascii import b2a_base64
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
@@ -14,7 +13,7 @@ from ._errors import BatchError, MaybeAccepted, NotAccepted, SealaneError
 from ._responses import one_result_each
 from ._tracing import trace_fields, traced
 from ._transport import Pace, Transport
-from ._values import check_namespace, encode_payload, encode_versions, new_key, respelled, timestamp, to_json
+from ._values import encode_message, new_key, timestamp, to_json
 
 SUBMIT_BY = 300.0  # leaves room for clocks that differ between client and node
 MAX_ITEMS = 1000
@@ -119,13 +118,9 @@ class Item:
     __slots__ = ("chosen", "last", "maybe", "moves", "request", "response", "size")
 
     def __init__(self, fields: Mapping[str, Any]) -> None:
-        check_namespace(fields)
-        self.request = request = respelled(fields)
-        payload, request["content_type"] = encode_payload(request.get("payload"), request.get("content_type"))
-        request["payload"] = b2a_base64(payload, newline=False).decode()
+        self.request = request = encode_message(fields)
         self.size = len(request["payload"])
-        if versions := request.pop("versions", None):
-            request["versions"] = encode_versions(versions)
+        if "versions" in request:
             self.size += sum(map(len, request["versions"].values()))
         request["idempotency_key"] = request.get("idempotency_key") or new_key()
         for name in ("submit_by", "deliver_at", "expire_at", "created_at"):

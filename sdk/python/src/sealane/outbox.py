@@ -10,14 +10,20 @@ from datetime import datetime
 from typing import Any, Protocol, TypedDict, Unpack
 
 from ._databases import execute
+from ._fields import read_fields
 from ._tracing import trace_fields, traced
-from ._values import check_namespace, encode_payload, encode_versions, new_key, timestamp, to_json
+from ._values import encode_message, new_key
 from .types import Payload
 
-__all__ = ["Message", "insert", "insert_async"]
+__all__ = ["Message", "Times", "cancel", "cancel_async", "insert", "insert_async", "reschedule", "reschedule_async"]
 
 
-class Message(TypedDict, total=False):
+class Times(TypedDict, total=False):
+    deliver_at: datetime | str
+    expire_at: datetime | str
+
+
+class Message(Times, total=False):
     """One row. It needs either stream or destination."""
 
     id: str | uuid.UUID
@@ -39,8 +45,6 @@ class Message(TypedDict, total=False):
     """The payload of each newer version of event_type, by its type."""
     headers: Mapping[str, str]
     """For a destination only."""
-    deliver_at: datetime
-    expire_at: datetime
 
 
 class Cursor(Protocol):
@@ -55,13 +59,13 @@ class AsyncCursor(Protocol):
     def execute(self, statement: Any, parameters: Any, /) -> Awaitable[object]: ...
 
 
-# Every parameter is text or NULL, which all drivers pass alike. There is no RETURNING, so that the application needs
-# only the INSERT privilege.
-_INSERT = """
-INSERT INTO sealane_outbox (id, stream, destination, payload, attributes, headers, deliver_at, expire_at,
-  content_type, ordering_key, traceparent, tracestate, event_type, origin_stream%s)
-VALUES ({}::uuid, {}, {}, decode({}, 'hex'), {}::jsonb, {}::jsonb, {}::timestamptz, {}::timestamptz,
-  {}, {}, {}, {}, {}, {}%s)"""
+# Every parameter is text, which all drivers pass alike.
+_CASTS = {
+    "payload": "decode({}, 'base64')",
+    **dict.fromkeys(("id", "cancels", "reschedules"), "{}::uuid"),
+    **dict.fromkeys(("attributes", "headers", "versions"), "{}::jsonb"),
+    **dict.fromkeys(("deliver_at", "expire_at"), "{}::timestamptz"),
+}
 
 
 def insert(cursor: Cursor | Connection, **message: Unpack[Message]) -> str:
@@ -71,52 +75,73 @@ def insert(cursor: Cursor | Connection, **message: Unpack[Message]) -> str:
     parameters, such as psycopg's. A Session is flushed first. Outside a transaction, it raises TypeError and inserts
     nothing.
     """
-    row_id, result = _insert(cursor, message)
-    if inspect.iscoroutine(result):
-        result.close()
-    if inspect.isawaitable(result):
-        raise TypeError("an async cursor, connection or session needs insert_async")
-    return row_id
+    return _write(cursor, _message_row(message), "insert")
 
 
 async def insert_async(cursor: AsyncCursor, **message: Unpack[Message]) -> str:
     """Is insert for a SQLAlchemy AsyncSession or AsyncConnection, an asyncpg connection, and psycopg's async forms."""
-    row_id, result = _insert(cursor, message)
+    return await _write_async(cursor, _message_row(message))
+
+
+def cancel(cursor: Cursor | Connection, id: str | uuid.UUID) -> str:
+    """Adds a row that cancels the message whose ID insert returned, if the transaction commits.
+
+    It returns the ID of the new row, in which a relay records the outcome. cursor is as for insert.
+    """
+    return _write(cursor, _change_row("cancels", id, {}), "cancel")
+
+
+async def cancel_async(cursor: AsyncCursor, id: str | uuid.UUID) -> str:
+    """Is cancel for the cursors that insert_async takes."""
+    return await _write_async(cursor, _change_row("cancels", id, {}))
+
+
+def reschedule(cursor: Cursor | Connection, id: str | uuid.UUID, **times: Unpack[Times]) -> str:
+    """Is like cancel, but gives the message new times. No deliver_at means at once, and no expire_at unchanged."""
+    return _write(cursor, _change_row("reschedules", id, times), "reschedule")
+
+
+async def reschedule_async(cursor: AsyncCursor, id: str | uuid.UUID, **times: Unpack[Times]) -> str:
+    """Is reschedule for the cursors that insert_async takes."""
+    return await _write_async(cursor, _change_row("reschedules", id, times))
+
+
+def _write(cursor: object, row: dict[str, str], function: str) -> str:
+    result = _execute(cursor, row)
+    if inspect.iscoroutine(result):
+        result.close()
+    if inspect.isawaitable(result):
+        raise TypeError(f"an async cursor, connection or session needs {function}_async")
+    return row["id"]
+
+
+async def _write_async(cursor: object, row: dict[str, str]) -> str:
+    result = _execute(cursor, row)
     if inspect.isawaitable(result):
         await result
-    return row_id
+    return row["id"]
 
 
-def _insert(cursor: object, message: Mapping[str, Any]) -> tuple[str, object]:
-    row_id, row = _row(message)
-    check_namespace(message)
-    # These columns are named only if they are set. The first may have a default, and an older table lacks them.
-    columns = values = ""
-    if "namespace" in message:
-        columns += ", namespace"
-        values += ", {}"
-        row += (message["namespace"],)
-    if message.get("versions"):
-        columns += ", versions"
-        values += ", {}::jsonb"
-        row += (to_json(encode_versions(message["versions"])),)
-    return row_id, execute(cursor, _INSERT % (columns, values), row)
+def _execute(cursor: object, row: dict[str, str]) -> object:
+    values = ", ".join(_CASTS.get(column, "{}") for column in row)
+    # There is no RETURNING, so that the application needs only the INSERT privilege.
+    return execute(cursor, f"INSERT INTO sealane_outbox ({', '.join(row)}) VALUES ({values})", tuple(row.values()))
 
 
-def _row(message: Mapping[str, Any]) -> tuple[str, tuple[str | None, ...]]:
-    if unknown := message.keys() - Message.__annotations__.keys():
-        raise TypeError(f"unknown field {min(unknown)}")
-    message = traced(message, trace_fields())
-    row_id = str(uuid.UUID(str(message["id"]))) if message.get("id") else new_key()
-    payload, content_type = encode_payload(message.get("payload"), message.get("content_type"))
-    texts = ("ordering_key", "traceparent", "tracestate", "event_type", "origin_stream")
-    return row_id, (
-        row_id,
-        message.get("stream") or None,
-        message.get("destination") or None,
-        payload.hex(),
-        *(to_json(message.get(name) or {}, name) for name in ("attributes", "headers")),
-        *(timestamp(message[name]) if message.get(name) else None for name in ("deliver_at", "expire_at")),
-        content_type,
-        *(message.get(name) or "" for name in texts),
-    )
+def _row_id(given: object) -> str:
+    if str(given).startswith(("evt_", "msg_")):
+        raise ValueError(f"id is {given!r}, which is an event or message ID; want the UUID of an outbox row")
+    try:
+        return str(uuid.UUID(str(given)))
+    except ValueError:
+        raise ValueError(f"id is {given!r}, want the UUID of an outbox row") from None
+
+
+def _change_row(column: str, id: object, times: Mapping[str, Any]) -> dict[str, str]:
+    return {"id": new_key(), column: _row_id(id), **read_fields(times, Times.__annotations__)}
+
+
+def _message_row(message: Mapping[str, Any]) -> dict[str, str]:
+    row = read_fields(encode_message(traced(message, trace_fields())), Message.__annotations__)
+    row_id = _row_id(row.pop("id")) if "id" in row else new_key()
+    return {"id": row_id, **row}

@@ -1,5 +1,5 @@
 // Command golibraries inserts through the libraries on top of database/sql. Whatever else a library tries, it commits
-// just one row, whose ordering key is the library's name.
+// just one row, whose ordering key is the library's name, and one row each that reschedules and cancels that row.
 package main
 
 import (
@@ -43,11 +43,21 @@ func main() {
 
 func try(name string, pool outbox.Execer, transact inTransaction) {
 	insert := func(tx outbox.Execer) error {
-		_, err := outbox.InsertTx(context.Background(), tx, outbox.Message{
+		ctx := context.Background()
+		id, err := outbox.InsertTx(ctx, tx, outbox.Message{
 			Destination: "hook", OrderingKey: name, Payload: []byte{0, 255}, Attributes: map[string]string{"a": "b?$1"},
 			Headers: map[string]string{"x-tenant": "acme"}, DeliverAt: time.Date(2020, 1, 2, 3, 4, 5, 0, time.UTC),
 		})
-		return err
+		if err != nil {
+			return err
+		}
+		_, err = outbox.RescheduleTx(ctx, tx, id, outbox.Times{
+			DeliverAt: time.Date(2020, 2, 2, 3, 4, 5, 0, time.UTC), ExpireAt: time.Date(2021, 1, 2, 3, 4, 5, 0, time.UTC),
+		})
+		check(err)
+		_, err = outbox.CancelTx(ctx, tx, id)
+		check(err)
+		return nil
 	}
 	if insert(pool) == nil {
 		log.Fatalf("%s: the pool was accepted", name)
