@@ -1,134 +1,186 @@
 -- Sealane's transactional outbox, for PostgreSQL 13 or later. It creates the table, or brings that of an earlier release
--- up to date without rewriting it. Running it again changes nothing.
+-- up to date without rewriting it. If it cannot, it changes nothing: it warns, or fails if there is no table.
 DO $schema$
 DECLARE
-  -- PostgreSQL commits transactions that notify one at a time. So of those that began in the same tenth of a second,
-  -- one notifies for all that overlap with it. A relay looks again several times after a notification.
-  create_function CONSTANT text := $function$
-  CREATE OR REPLACE FUNCTION sealane_outbox_notify() RETURNS trigger LANGUAGE plpgsql AS $notify$
-  BEGIN
-    IF pg_try_advisory_xact_lock(hashtext('sealane_outbox'), ((date_part('epoch', now()) * 10)::bigint % 86400)::int) THEN
-      NOTIFY sealane_outbox;
-    END IF;
-    RETURN NULL;
-  END $notify$
-  $function$;
-  is_new boolean := false;
-  grantee text;
-  privileges text;
-  callers_lock_timeout CONSTANT text := current_setting('lock_timeout');
+  -- Whether the subscribers of each logical publication that includes the outbox have been upgraded.
+  subscribers_ready CONSTANT boolean := false;
+  functions CONSTANT text[] := ARRAY['sealane_outbox_notify()', 'sealane_outbox_versions()', 'sealane_outbox_hold()',
+    'sealane_outbox_check()', 'sealane_outbox_guard()'];
+  callers_settings CONSTANT jsonb := (
+    SELECT jsonb_object_agg(name, setting) FROM pg_settings
+    WHERE name IN ('search_path', 'client_min_messages', 'lock_timeout', 'transaction_timeout'));
+  outbox regclass;
+  outbox_owner regrole;
+  home regnamespace; -- the schema of the table
+  former_home regnamespace;
+  is_new boolean;
+  lacks_namespaces boolean;
+  lacks_columns boolean;
+  last_old_column smallint;
+  refusal text;
+  command text;
 BEGIN
-  -- Several instances of an application may start at once.
-  PERFORM pg_advisory_xact_lock(hashtext('sealane_outbox'));
-  -- Above READ COMMITTED, a query of pg_tables would miss a table that was created during the wait for that lock.
-  IF EXISTS (
-    SELECT FROM pg_namespace
-    WHERE nspname = current_schema() AND to_regclass(quote_ident(current_schema()) || '.sealane_outbox') IS NOT NULL
-  ) THEN
-    -- A function that somebody has edited stays as it is.
-    IF EXISTS (
-      SELECT FROM pg_proc p JOIN pg_namespace n ON n.oid = pronamespace
-      WHERE nspname = current_schema() AND proname = 'sealane_outbox_notify'
-        AND regexp_replace(prosrc, '[[:space:]]', '', 'g') = 'BEGINNOTIFYsealane_outbox;RETURNNULL;END'
-    ) THEN
-      BEGIN
-        EXECUTE create_function;
-      EXCEPTION WHEN insufficient_privilege OR read_only_sql_transaction THEN
-        RAISE WARNING 'sealane_outbox_notify still notifies at every commit: %', SQLERRM;
-      END;
-    END IF;
-  ELSE
-    is_new := true;
-    CREATE TABLE sealane_outbox (
-      -- Written by the application.
-      id            uuid PRIMARY KEY DEFAULT gen_random_uuid(),
-      stream        text,
-      destination   text,
-      payload       bytea NOT NULL DEFAULT '',
-      content_type  text NOT NULL DEFAULT '',
-      ordering_key  text COLLATE "C" NOT NULL DEFAULT '',
-      attributes    jsonb NOT NULL DEFAULT '{}',
-      traceparent   text NOT NULL DEFAULT '',
-      tracestate    text NOT NULL DEFAULT '',
-      event_type    text NOT NULL DEFAULT '',
-      origin_stream text NOT NULL DEFAULT '',
-      headers       jsonb NOT NULL DEFAULT '{}',
-      deliver_at    timestamptz,
-      expire_at     timestamptz,
-
-      -- Written by the database and the relay.
-      seq                bigint GENERATED ALWAYS AS IDENTITY,
-      target             text COLLATE "C",
-      created_at         timestamptz NOT NULL DEFAULT clock_timestamp(),
-      tries              integer NOT NULL DEFAULT 0,
-      first_tried_at     timestamptz,
-      next_try_at        timestamptz NOT NULL DEFAULT '-infinity',
-      last_error         text,
-      parked_at          timestamptz,
-      possible_duplicate boolean NOT NULL DEFAULT false,
-      published_at       timestamptz,
-      published_id       text,
-
-      -- The relay can read every row that passes these, in bounded memory. sealane_outbox_check checks the rest.
-      CONSTRAINT either_stream_or_destination CHECK (num_nonnulls(stream, destination) = 1),
-      CONSTRAINT stream_or_destination_is_a_valid_name CHECK (
-        coalesce(stream, destination) ~ '^[A-Za-z0-9][A-Za-z0-9._-]*$' AND length(coalesce(stream, destination)) <= 63),
-      CONSTRAINT event_type_and_origin_stream_need_a_stream CHECK (
-        destination IS NULL OR event_type = '' AND origin_stream = ''),
-      CONSTRAINT payload_at_most_16_mib CHECK (octet_length(payload) <= 16777216),
-      CONSTRAINT ordering_key_at_most_255_bytes CHECK (octet_length(ordering_key) <= 255),
-      CONSTRAINT content_type_event_type_origin_stream_at_most_255_bytes CHECK (
-        greatest(octet_length(content_type), octet_length(event_type), octet_length(origin_stream)) <= 255),
-      CONSTRAINT traceparent_and_tracestate_at_most_512_bytes CHECK (
-        greatest(octet_length(traceparent), octet_length(tracestate)) <= 512),
-      CONSTRAINT attributes_is_an_object_of_strings_at_most_16_kib CHECK (
-        jsonb_typeof(attributes) = 'object' AND NOT attributes @? 'strict $.* ? (@.type() != "string")'
-        AND octet_length(attributes::text) <= 16384),
-      CONSTRAINT headers_is_an_object_of_strings_at_most_16_kib CHECK (
-        jsonb_typeof(headers) = 'object' AND NOT headers @? 'strict $.* ? (@.type() != "string")'
-        AND octet_length(headers::text) <= 16384),
-      CONSTRAINT times_are_finite CHECK (isfinite(deliver_at) AND isfinite(expire_at) AND isfinite(created_at))
-    ) WITH (autovacuum_vacuum_scale_factor = 0.02);
-
-    -- Each of the relay's queries fits just one of these, so stale statistics cannot make it use the wrong one.
-    CREATE INDEX sealane_outbox_keyed ON sealane_outbox (target, ordering_key, seq)
-      WHERE published_at IS NULL AND ordering_key <> '';
-    CREATE INDEX sealane_outbox_unkeyed ON sealane_outbox (target, next_try_at, seq)
-      WHERE published_at IS NULL AND ordering_key = '' AND parked_at IS NULL;
-    CREATE INDEX sealane_outbox_parked ON sealane_outbox (seq) WHERE parked_at IS NOT NULL;
-    CREATE INDEX sealane_outbox_flagged ON sealane_outbox (seq) WHERE possible_duplicate;
-    CREATE INDEX sealane_outbox_published ON sealane_outbox (published_at) WHERE published_at IS NOT NULL;
-
-    EXECUTE create_function;
-    CREATE TRIGGER sealane_outbox_notify AFTER INSERT ON sealane_outbox
-      FOR EACH STATEMENT EXECUTE FUNCTION sealane_outbox_notify();
-  END IF;
-
-  -- The rest adds what later releases have brought. A table with the column cancels has all of it.
-  IF EXISTS (SELECT FROM pg_attribute WHERE attrelid = 'sealane_outbox'::regclass AND attname = 'cancels') THEN
-    RETURN;
-  END IF;
+SET LOCAL client_min_messages = warning;
+-- This timeout would end the session. The waits below have their own limits.
+PERFORM set_config(key, '0', true) FROM jsonb_each(callers_settings) WHERE key = 'transaction_timeout';
+-- Every way out of this block leads to the statement that restores the caller's settings.
+<<work>>
+BEGIN
+  <<upgrade>>
   BEGIN
-    -- This lock stops autovacuum, and no insert.
+    -- Several instances of an application may start at once.
+    SET LOCAL lock_timeout = '1min';
+    PERFORM pg_advisory_xact_lock(hashtext('sealane_outbox'));
     SET LOCAL lock_timeout = '5s';
+    -- Above READ COMMITTED, queries of the catalog miss what another instance has done during that wait. to_regclass
+    -- sees it.
+    EXIT work WHEN EXISTS (
+      SELECT FROM unnest('{sealane_outbox,sealane_outbox_state}'::text[]) name
+      WHERE to_regclass(name) IS NOT NULL AND NOT EXISTS (SELECT FROM pg_class WHERE oid = to_regclass(name)));
+
+    SELECT oid, relowner, relnamespace INTO outbox, outbox_owner, home
+    FROM pg_class WHERE oid = to_regclass('sealane_outbox');
+    is_new := NOT FOUND;
+    home := coalesce(home, quote_ident(current_schema())::regnamespace);
+    IF home IS NULL THEN
+      RAISE 'the search path has no schema in which to create sealane_outbox';
+    END IF;
+    PERFORM set_config('search_path', home || ', pg_temp', true);
+    -- Before namespaces, target was a generated column.
+    SELECT count(*) FILTER (WHERE attname = 'target' AND attgenerated = '') = 0,
+      count(*) FILTER (WHERE attname = 'published_event_id') = 0, max(attnum)
+    INTO lacks_namespaces, lacks_columns, last_old_column FROM pg_attribute WHERE attrelid = outbox;
+    EXIT upgrade WHEN NOT lacks_columns AND to_regclass(home || '.sealane_outbox_state') IS NOT NULL;
+
+    refusal := CASE
+      WHEN current_setting('transaction_read_only')::boolean
+        THEN 'the transaction is read-only; connect to the primary, without default_transaction_read_only'
+      WHEN NOT pg_has_role(outbox_owner, 'USAGE') THEN format('run this as the table''s owner, %s', outbox_owner)
+      WHEN NOT has_schema_privilege(home, 'CREATE')
+        THEN format('the role %I lacks the privilege CREATE on the schema %s', current_user, home)
+      WHEN is_new THEN (
+        SELECT format('the outbox was renamed to %s; rename it back, drop it, or move it to another schema',
+          indrelid::regclass)
+        FROM pg_index WHERE indexrelid = to_regclass('sealane_outbox_keyed'))
+      WHEN EXISTS (SELECT FROM pg_class WHERE oid = outbox AND relkind <> 'r')
+        OR EXISTS (SELECT FROM pg_inherits WHERE outbox IN (inhrelid, inhparent))
+        THEN 'it must be an ordinary table, without partitions or inheritance'
+      WHEN NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = outbox AND attname = 'possible_duplicate')
+        THEN 'the table of that name is not Sealane''s'
+    END;
+    IF refusal IS NOT NULL THEN
+      RAISE '%', refusal;
+    END IF;
+
+    IF is_new THEN
+      CREATE TABLE sealane_outbox (
+        -- Written by the application.
+        id            uuid PRIMARY KEY DEFAULT gen_random_uuid(),
+        stream        text,
+        destination   text,
+        payload       bytea NOT NULL DEFAULT '',
+        content_type  text NOT NULL DEFAULT '',
+        ordering_key  text COLLATE "C" NOT NULL DEFAULT '',
+        attributes    jsonb NOT NULL DEFAULT '{}',
+        traceparent   text NOT NULL DEFAULT '',
+        tracestate    text NOT NULL DEFAULT '',
+        event_type    text NOT NULL DEFAULT '',
+        origin_stream text NOT NULL DEFAULT '',
+        headers       jsonb NOT NULL DEFAULT '{}',
+        deliver_at    timestamptz,
+        expire_at     timestamptz,
+
+        -- Written by the database and the relay.
+        seq                bigint GENERATED ALWAYS AS IDENTITY,
+        target             text COLLATE "C",
+        created_at         timestamptz NOT NULL DEFAULT clock_timestamp(),
+        tries              integer NOT NULL DEFAULT 0,
+        first_tried_at     timestamptz,
+        next_try_at        timestamptz NOT NULL DEFAULT '-infinity',
+        last_error         text,
+        parked_at          timestamptz,
+        possible_duplicate boolean NOT NULL DEFAULT false,
+        published_at       timestamptz,
+        published_id       text,
+
+        -- The relay can read every row that passes these, in bounded memory. sealane_outbox_check checks the rest.
+        CONSTRAINT either_stream_or_destination CHECK (num_nonnulls(stream, destination) = 1),
+        CONSTRAINT stream_or_destination_is_a_valid_name CHECK (
+          coalesce(stream, destination) ~ '^[A-Za-z0-9][A-Za-z0-9._-]*$' AND length(coalesce(stream, destination)) <= 63),
+        CONSTRAINT event_type_and_origin_stream_need_a_stream CHECK (
+          destination IS NULL OR event_type = '' AND origin_stream = ''),
+        CONSTRAINT payload_at_most_16_mib CHECK (octet_length(payload) <= 16777216),
+        CONSTRAINT ordering_key_at_most_255_bytes CHECK (octet_length(ordering_key) <= 255),
+        CONSTRAINT content_type_event_type_origin_stream_at_most_255_bytes CHECK (
+          greatest(octet_length(content_type), octet_length(event_type), octet_length(origin_stream)) <= 255),
+        CONSTRAINT traceparent_and_tracestate_at_most_512_bytes CHECK (
+          greatest(octet_length(traceparent), octet_length(tracestate)) <= 512),
+        CONSTRAINT attributes_is_an_object_of_strings_at_most_16_kib CHECK (
+          jsonb_typeof(attributes) = 'object' AND NOT attributes @? 'strict $.* ? (@.type() != "string")'
+          AND octet_length(attributes::text) <= 16384),
+        CONSTRAINT headers_is_an_object_of_strings_at_most_16_kib CHECK (
+          jsonb_typeof(headers) = 'object' AND NOT headers @? 'strict $.* ? (@.type() != "string")'
+          AND octet_length(headers::text) <= 16384),
+        CONSTRAINT times_are_finite CHECK (isfinite(deliver_at) AND isfinite(expire_at) AND isfinite(created_at))
+      ) WITH (autovacuum_vacuum_scale_factor = 0.02);
+
+      -- Each of the relay's queries fits just one of these, so stale statistics cannot make it use the wrong one.
+      CREATE INDEX sealane_outbox_keyed ON sealane_outbox (target, ordering_key, seq)
+        WHERE published_at IS NULL AND ordering_key <> '';
+      CREATE INDEX sealane_outbox_unkeyed ON sealane_outbox (target, next_try_at, seq)
+        WHERE published_at IS NULL AND ordering_key = '' AND parked_at IS NULL;
+      CREATE INDEX sealane_outbox_parked ON sealane_outbox (seq) WHERE parked_at IS NOT NULL;
+      CREATE INDEX sealane_outbox_flagged ON sealane_outbox (seq) WHERE possible_duplicate;
+      CREATE INDEX sealane_outbox_published ON sealane_outbox (published_at) WHERE published_at IS NOT NULL;
+      SELECT oid, relowner INTO outbox, outbox_owner FROM pg_class WHERE oid = 'sealane_outbox'::regclass;
+    END IF;
+
+    -- ALTER TABLE ... SET SCHEMA leaves the other objects behind. They follow, unless another outbox uses them now.
+    SELECT pronamespace INTO former_home FROM pg_trigger JOIN pg_proc p ON p.oid = tgfoid
+    WHERE tgrelid = outbox AND tgname IN ('sealane_outbox_check', 'sealane_outbox_notify') ORDER BY tgname LIMIT 1;
+    IF former_home <> home AND to_regclass(former_home || '.sealane_outbox') IS NULL THEN
+      FOR command IN
+        SELECT format('TABLE IF EXISTS %s.sealane_outbox_%s', former_home, name)
+        FROM unnest('{state,relays}'::text[]) name
+        UNION ALL SELECT format('FUNCTION %s.%s', former_home, name)
+        FROM unnest(functions) name WHERE to_regprocedure(former_home || '.' || name) IS NOT NULL
+      LOOP
+        EXECUTE format('ALTER %s SET SCHEMA %s', command, home);
+      END LOOP;
+    END IF;
+
+    -- Relays note here which namespaces they serve, and when they last ran while rows were waiting. The row '*' also
+    -- names the cluster that owns the outbox. What a dropped outbox has left behind says nothing about this one.
+    IF lacks_namespaces THEN
+      EXECUTE format('DROP VIEW IF EXISTS %1$s.sealane_outbox_state; DROP TABLE IF EXISTS %1$s.sealane_outbox_relays', home);
+    END IF;
+    CREATE TABLE IF NOT EXISTS sealane_outbox_relays (
+      namespace text PRIMARY KEY, seen_at timestamptz NOT NULL DEFAULT now());
+
+    -- A subscription stops, for all its tables, at a change of a table or column that the subscriber lacks. Both tables
+    -- exist by now, so this also finds the publications of all tables or of a schema.
+    SELECT string_agg(DISTINCT pubname, ', ') INTO refusal FROM pg_publication_tables
+    WHERE quote_ident(schemaname) = home::text AND tablename IN ('sealane_outbox', 'sealane_outbox_relays');
+    IF refusal IS NOT NULL AND NOT subscribers_ready THEN
+      RAISE 'the subscribers of the publication % would stop; upgrade each subscriber first with '
+        '`sealane outbox init`, and then run `sealane outbox init --subscribers-ready` here', refusal;
+    END IF;
+
+    -- This lock stops autovacuum, and no insert.
     LOCK TABLE sealane_outbox IN SHARE UPDATE EXCLUSIVE MODE;
-    -- Inserts queue behind a wait for the exclusive lock, so each wait is short.
+    -- Inserts queue behind a wait for the exclusive lock, so each wait is short, and so is every later one.
     FOR try IN 1..15 LOOP
       BEGIN
         PERFORM set_config('lock_timeout', (40 * try)::text, true);
-        LOCK TABLE sealane_outbox;
+        LOCK TABLE sealane_outbox_relays, sealane_outbox;
         EXIT;
-      EXCEPTION WHEN lock_not_available THEN
+      EXCEPTION WHEN lock_not_available OR deadlock_detected THEN
         IF try = 15 THEN RAISE; END IF;
         PERFORM pg_sleep(0.4);
       END;
     END LOOP;
-    PERFORM set_config('lock_timeout', callers_lock_timeout, true);
 
-    -- A table without namespaces, and without times for streams, still has a generated column target.
-    IF is_new OR EXISTS (
-      SELECT FROM pg_attribute WHERE attrelid = 'sealane_outbox'::regclass AND attname = 'target' AND attgenerated <> ''
-    ) THEN
+    IF lacks_namespaces THEN
       -- A relay of release 0.13 or earlier finds rows by their target, and would publish them into its own namespace,
       -- and to a stream without their times. So a row with a namespace has no target, nor has a stream's row with a
       -- time. Every existing row meets these constraints, and need not be read.
@@ -141,21 +193,84 @@ BEGIN
           namespace ~ '^[A-Za-z0-9][A-Za-z0-9._-]*$' AND length(namespace) <= 63) NOT VALID,
         ADD CONSTRAINT trigger_sealane_outbox_check_is_enabled CHECK ((target IS NOT NULL) = (
           namespace IS NULL AND (stream IS NULL OR deliver_at IS NULL AND expire_at IS NULL))) NOT VALID;
-      DROP VIEW IF EXISTS sealane_outbox_state;
-      DROP TABLE IF EXISTS sealane_outbox_relays;
     END IF;
 
-    -- A relay of release 0.14 or earlier would publish a row without its versions. So the next_try_at of such a row is
-    -- always 1,000 years ahead, and -infinity counts as the epoch. For that relay the row is never due, and holds back
-    -- the later rows of its ordering key. Newer relays subtract the 1,000 years.
-    ALTER TABLE sealane_outbox
-      ADD COLUMN versions jsonb,
-      ADD COLUMN versions_bytes integer NOT NULL DEFAULT 0,
-      ADD CONSTRAINT trigger_sealane_outbox_versions_is_enabled CHECK (
-        versions IS NULL OR next_try_at > '2900-01-01 00:00Z') NOT VALID;
+    IF lacks_columns THEN
+      -- A relay of release 0.14 or earlier would publish a row without its versions. So the next_try_at of such a row is
+      -- always 1,000 years ahead, and -infinity counts as the epoch. For that relay the row is never due, and holds back
+      -- the later rows of its ordering key. Newer relays subtract the 1,000 years.
+      ALTER TABLE sealane_outbox
+        ADD COLUMN versions jsonb,
+        ADD COLUMN versions_bytes integer NOT NULL DEFAULT 0,
+        ADD CONSTRAINT trigger_sealane_outbox_versions_is_enabled CHECK (
+          versions IS NULL OR next_try_at > '2900-01-01 00:00Z') NOT VALID;
+      -- A row that cancels or reschedules another is a change. due_at replaces deliver_at for the retention of a
+      -- published row, which must stay as it was sent.
+      ALTER TABLE sealane_outbox
+        ADD COLUMN cancels uuid,
+        ADD COLUMN reschedules uuid,
+        ADD COLUMN due_at timestamptz,
+        ADD COLUMN published_event_id text,
+        DROP CONSTRAINT IF EXISTS either_stream_or_destination,
+        ADD CONSTRAINT either_stream_or_destination CHECK (
+          num_nonnulls(stream, destination, cancels, reschedules) = 1) NOT VALID;
+
+      -- Earlier relays select *, so a role that was granted every column by name needs the new ones too.
+      FOR command IN
+        SELECT DISTINCT format('GRANT SELECT (%I) ON sealane_outbox TO %s', added.attname,
+          coalesce(nullif(grantee, 0)::regrole::text, 'PUBLIC'))
+        FROM pg_attribute added JOIN pg_attribute granted USING (attrelid), aclexplode(granted.attacl)
+        WHERE attrelid = outbox AND added.attnum > last_old_column AND privilege_type = 'SELECT' AND true = ALL (
+          SELECT has_column_privilege(grantee, outbox, attnum, 'SELECT') FROM pg_attribute
+          WHERE attrelid = outbox AND attnum BETWEEN 1 AND last_old_column AND NOT attisdropped)
+      LOOP
+        EXECUTE command;
+      END LOOP;
+
+      -- Supabase grants each new table to the roles of its public API. A policy for such a role shows that its
+      -- inserts are intended.
+      FOR command IN
+        SELECT format('REVOKE %s ON sealane_outbox FROM %I CASCADE', string_agg(DISTINCT privilege_type, ', '), rolname)
+        FROM (
+          SELECT relacl FROM pg_class WHERE oid = outbox UNION ALL SELECT attacl FROM pg_attribute WHERE attrelid = outbox
+        ) lists, aclexplode(relacl) JOIN pg_roles r ON r.oid = grantee
+        WHERE rolname IN ('anon', 'authenticated') AND grantee <> outbox_owner AND NOT (
+          privilege_type = 'INSERT' AND EXISTS (SELECT FROM pg_policy WHERE polrelid = outbox AND grantee = ANY (polroles)))
+        GROUP BY rolname
+      LOOP
+        EXECUTE command;
+        IF NOT is_new THEN
+          RAISE WARNING 'sealane_outbox was open to a role of Supabase''s public API, so this has run: %', command;
+        END IF;
+      END LOOP;
+    END IF;
+
+    -- PostgreSQL commits transactions that notify one at a time. So of those that began in the same tenth of a second,
+    -- one notifies for all that overlap with it. A relay looks again several times after a notification. A function
+    -- that somebody has edited stays as it is.
+    IF is_new OR EXISTS (
+      SELECT FROM pg_proc WHERE oid = to_regprocedure('sealane_outbox_notify()')
+        AND regexp_replace(prosrc, '[[:space:]]', '', 'g') = 'BEGINNOTIFYsealane_outbox;RETURNNULL;END'
+    ) THEN
+      CREATE OR REPLACE FUNCTION sealane_outbox_notify() RETURNS trigger LANGUAGE plpgsql AS $notify$
+      BEGIN
+        IF pg_try_advisory_xact_lock(hashtext('sealane_outbox'), ((date_part('epoch', now()) * 10)::bigint % 86400)::int) THEN
+          NOTIFY sealane_outbox;
+        END IF;
+        RETURN NULL;
+      END $notify$;
+    END IF;
+    IF is_new THEN
+      CREATE TRIGGER sealane_outbox_notify AFTER INSERT ON sealane_outbox
+        FOR EACH STATEMENT EXECUTE FUNCTION sealane_outbox_notify();
+    END IF;
+
     CREATE OR REPLACE FUNCTION sealane_outbox_versions() RETURNS trigger LANGUAGE plpgsql AS $versions$
     DECLARE
       problem text;
+      -- The other columns of a replicated or restored row may have changed since its versions were checked.
+      is_copy CONSTANT boolean :=
+        TG_OP = 'INSERT' AND NEW.created_at < now() OR current_setting('session_replication_role') = 'replica';
     BEGIN
       NEW.versions := nullif(NEW.versions, '{}');
       IF NEW.versions IS NOT NULL AND NEW.next_try_at < '2900-01-01 00:00Z' THEN
@@ -165,7 +280,7 @@ BEGIN
         RETURN NEW;
       END IF;
       NEW.versions_bytes := coalesce(octet_length(NEW.versions::text), 0);
-      IF NEW.stream IS NULL OR NEW.event_type = '' THEN
+      IF NOT is_copy AND (NEW.stream IS NULL OR NEW.event_type = '') THEN
         problem := 'versions needs a stream and an event_type';
       ELSIF jsonb_typeof(NEW.versions) <> 'object' OR NEW.versions @? 'strict $.* ? (@.type() != "string")' THEN
         problem := 'versions must be an object of payloads in base64';
@@ -175,7 +290,8 @@ BEGIN
             THEN 'versions may have 64 event types, of up to 255 bytes of printable ASCII without spaces and *'
           WHEN bool_or(base64 !~ '^[A-Za-z0-9+/]*={0,2}$' OR octet_length(base64) % 4 <> 0)
             THEN 'versions must be an object of payloads in base64'
-          WHEN sum(octet_length(rtrim(base64, '=')) * 3::bigint / 4) + octet_length(NEW.payload) > 16777216
+          WHEN sum(octet_length(rtrim(base64, '=')) * 3::bigint / 4)
+            + CASE WHEN is_copy THEN 0 ELSE octet_length(NEW.payload) END > 16777216
             THEN 'versions and payload may have 16 MiB together'
         END INTO problem FROM jsonb_each_text(NEW.versions), replace(value, E'\n', '') base64;
       END IF;
@@ -184,26 +300,20 @@ BEGIN
       END IF;
       RETURN NEW;
     END $versions$;
+    DROP TRIGGER IF EXISTS sealane_outbox_versions ON sealane_outbox;
     CREATE TRIGGER sealane_outbox_versions BEFORE INSERT OR UPDATE OF versions, next_try_at ON sealane_outbox
       FOR EACH ROW WHEN (NEW.versions IS NOT NULL) EXECUTE FUNCTION sealane_outbox_versions();
     ALTER TABLE sealane_outbox ENABLE ALWAYS TRIGGER sealane_outbox_versions;
 
-    -- A row that cancels or reschedules another is a change. due_at replaces deliver_at for the retention of a
-    -- published row, which must stay as it was sent.
-    ALTER TABLE sealane_outbox
-      ADD COLUMN cancels uuid,
-      ADD COLUMN reschedules uuid,
-      ADD COLUMN due_at timestamptz,
-      ADD COLUMN published_event_id text,
-      DROP CONSTRAINT IF EXISTS either_stream_or_destination,
-      ADD CONSTRAINT either_stream_or_destination CHECK (
-        num_nonnulls(stream, destination, cancels, reschedules) = 1) NOT VALID;
     -- No relay of any release can claim a row while a change of it waits. The row is put off, so that it does not stay
     -- at the head of its queue.
-    CREATE OR REPLACE FUNCTION sealane_outbox_hold() RETURNS trigger LANGUAGE plpgsql AS $hold$
+    CREATE OR REPLACE FUNCTION sealane_outbox_hold() RETURNS trigger LANGUAGE plpgsql
+    SET search_path = pg_catalog, pg_temp AS $hold$
     DECLARE
       changed_at timestamptz;
     BEGIN
+      -- The session's search path may lack the table. The SET clause above undoes this at the function's end.
+      PERFORM set_config('search_path', quote_ident(TG_TABLE_SCHEMA) || ', pg_temp', true);
       SELECT created_at INTO changed_at FROM sealane_outbox
       WHERE target = '' AND ordering_key = OLD.id::text AND published_at IS NULL AND ordering_key <> '' LIMIT 1;
       IF NOT FOUND THEN
@@ -213,6 +323,7 @@ BEGIN
       WHERE id = OLD.id;
       RETURN NULL;
     END $hold$;
+    DROP TRIGGER IF EXISTS sealane_outbox_hold ON sealane_outbox;
     CREATE TRIGGER sealane_outbox_hold BEFORE UPDATE OF tries ON sealane_outbox
       FOR EACH ROW WHEN (NEW.tries > OLD.tries) EXECUTE FUNCTION sealane_outbox_hold();
 
@@ -230,7 +341,9 @@ BEGIN
       NEW.target := CASE
         WHEN NEW.namespace IS NULL AND (NEW.stream IS NULL OR NEW.deliver_at IS NULL AND NEW.expire_at IS NULL)
         THEN coalesce('stream/' || NEW.stream, 'destination/' || NEW.destination, '') END;
-      IF TG_OP = 'UPDATE' THEN
+      -- A restored or replicated row may be older than these checks. It needs a target all the same, because a table
+      -- of release 0.13 or earlier hands over none.
+      IF TG_OP = 'UPDATE' OR NEW.created_at < now() OR current_setting('session_replication_role') = 'replica' THEN
         RETURN NEW;
       END IF;
       problem := CASE
@@ -284,36 +397,24 @@ BEGIN
       FOR EACH ROW EXECUTE FUNCTION sealane_outbox_check();
     ALTER TABLE sealane_outbox ENABLE ALWAYS TRIGGER sealane_outbox_check;
 
-    -- Relays note here which namespaces they serve, and when they last ran while rows were waiting. The row '*' also
-    -- names the cluster that owns the outbox.
-    CREATE TABLE IF NOT EXISTS sealane_outbox_relays (
-      namespace text PRIMARY KEY, seen_at timestamptz NOT NULL DEFAULT now());
     ALTER TABLE sealane_outbox_relays
       DISABLE ROW LEVEL SECURITY, -- which makes pg_dump fail
-      ADD COLUMN cluster text NOT NULL DEFAULT '',
-      ADD COLUMN founded_as text NOT NULL DEFAULT '',
-      ADD COLUMN in_memory boolean NOT NULL DEFAULT false,
-      ADD COLUMN place text NOT NULL DEFAULT '',
-      ADD COLUMN challenged_at timestamptz,
-      ADD COLUMN challenger text,
-      ADD COLUMN rivals text[] NOT NULL DEFAULT '{}';
+      ADD COLUMN IF NOT EXISTS cluster text NOT NULL DEFAULT '',
+      ADD COLUMN IF NOT EXISTS founded_as text NOT NULL DEFAULT '',
+      ADD COLUMN IF NOT EXISTS in_memory boolean NOT NULL DEFAULT false,
+      ADD COLUMN IF NOT EXISTS place text NOT NULL DEFAULT '',
+      ADD COLUMN IF NOT EXISTS challenged_at timestamptz,
+      ADD COLUMN IF NOT EXISTS challenger text,
+      ADD COLUMN IF NOT EXISTS rivals text[] NOT NULL DEFAULT '{}';
     DROP POLICY IF EXISTS like_the_outbox ON sealane_outbox_relays;
-    REVOKE ALL ON sealane_outbox_relays FROM PUBLIC;
-    -- Relays of release 0.14 and pg_dump use the table itself.
-    FOR grantee, privileges IN
-      SELECT CASE a.grantee WHEN 0 THEN 'PUBLIC' ELSE a.grantee::regrole::text END,
-        CASE WHEN bool_or(privilege_type = 'UPDATE') THEN 'SELECT, INSERT, UPDATE (seen_at)' ELSE 'SELECT' END
-      FROM pg_class, aclexplode(relacl) a WHERE oid = 'sealane_outbox'::regclass
-      GROUP BY a.grantee HAVING bool_or(privilege_type = 'SELECT')
-    LOOP
-      EXECUTE format('GRANT %s ON sealane_outbox_relays TO %s', privileges, grantee);
-    END LOOP;
     -- The view and the trigger give each role the rights that it has on the outbox, so a relay needs no further grant.
     -- The view looks the outbox up each time, because a dependency would keep that from being dropped.
-    CREATE VIEW sealane_outbox_state WITH (security_barrier) AS SELECT * FROM sealane_outbox_relays r
+    CREATE OR REPLACE VIEW sealane_outbox_state WITH (security_barrier) AS SELECT * FROM sealane_outbox_relays r
     WHERE EXISTS (
       SELECT FROM pg_class own JOIN pg_class outbox USING (relnamespace)
-      WHERE own.oid = r.tableoid AND outbox.relname = 'sealane_outbox' AND has_any_column_privilege(outbox.oid, 'SELECT'));
+      WHERE own.oid = r.tableoid AND outbox.relname = 'sealane_outbox'
+        AND has_any_column_privilege(outbox.oid, 'SELECT'));
+    REVOKE ALL ON sealane_outbox_state FROM PUBLIC;
     GRANT SELECT, INSERT (namespace, seen_at),
       UPDATE (seen_at, cluster, founded_as, in_memory, place, challenged_at, challenger, rivals)
     ON sealane_outbox_state TO PUBLIC;
@@ -325,13 +426,24 @@ BEGIN
       END IF;
       RETURN NULL;
     END $guard$;
+    DROP TRIGGER IF EXISTS sealane_outbox_guard ON sealane_outbox_relays;
     CREATE TRIGGER sealane_outbox_guard BEFORE INSERT OR UPDATE ON sealane_outbox_relays
       FOR EACH STATEMENT EXECUTE FUNCTION sealane_outbox_guard();
 
+    -- A trigger runs its function without the privilege EXECUTE, so only the owner needs that.
+    FOR command IN
+      SELECT format('REVOKE ALL ON FUNCTION %s FROM %s CASCADE', name, coalesce(nullif(grantee, 0)::regrole::text, 'PUBLIC'))
+      FROM unnest(functions) name JOIN pg_proc ON oid = to_regprocedure(name),
+        aclexplode(coalesce(proacl, acldefault('f', proowner)))
+      WHERE grantee <> proowner
+    LOOP
+      EXECUTE command;
+    END LOOP;
+
     -- Inserts wait while this statement builds an index. `sealane outbox init` indexes a larger table concurrently.
-    IF pg_relation_size('sealane_outbox') > 16 * 1024 * 1024 THEN
+    IF pg_relation_size(outbox) > 16 * 1024 * 1024 THEN
       RAISE WARNING 'sealane_outbox needs new indexes, which `sealane outbox init` builds';
-      RETURN;
+      EXIT upgrade;
     END IF;
     CREATE INDEX IF NOT EXISTS sealane_outbox_named_keyed ON sealane_outbox
       ((coalesce(namespace, '') || '/' || coalesce('stream/' || stream, 'destination/' || destination)),
@@ -341,11 +453,56 @@ BEGIN
       ((coalesce(namespace, '') || '/' || coalesce('stream/' || stream, 'destination/' || destination)),
         next_try_at, seq)
       WHERE target IS NULL AND published_at IS NULL AND ordering_key = '' AND parked_at IS NULL;
-    CREATE INDEX IF NOT EXISTS sealane_outbox_ended ON sealane_outbox (seq) WHERE published_at IS NOT NULL AND published_id IS NULL;
+    CREATE INDEX IF NOT EXISTS sealane_outbox_ended ON sealane_outbox (seq)
+      WHERE published_at IS NOT NULL AND published_id IS NULL;
     CREATE INDEX IF NOT EXISTS sealane_outbox_kept ON sealane_outbox
       (greatest(published_at, coalesce(due_at, deliver_at))) WHERE published_at IS NOT NULL AND parked_at IS NULL;
-  EXCEPTION WHEN insufficient_privilege OR read_only_sql_transaction OR lock_not_available OR duplicate_column THEN
-    -- An application that runs this at its start goes on working with the table as it is.
-    RAISE WARNING 'sealane_outbox was not brought up to date: %', SQLERRM USING ERRCODE = SQLSTATE;
-  END;
+  END upgrade;
+
+  -- The rest gives the other objects the owner and the privileges of the outbox, also when the table is up to date.
+  IF EXISTS (SELECT FROM pg_class WHERE oid = outbox AND relpersistence = 'u') THEN
+    RAISE WARNING 'sealane_outbox is unlogged, so a crash of PostgreSQL empties it; run ALTER TABLE sealane_outbox SET LOGGED';
+  END IF;
+  EXIT work WHEN current_setting('transaction_read_only')::boolean OR NOT pg_has_role(outbox_owner, 'USAGE');
+  FOR command IN
+    SELECT 'TABLE ' || relname FROM pg_class
+    WHERE oid IN ('sealane_outbox_relays'::regclass, 'sealane_outbox_state'::regclass) AND relowner <> outbox_owner
+    UNION ALL SELECT 'FUNCTION ' || name FROM unnest(functions) name JOIN pg_proc ON oid = to_regprocedure(name)
+    WHERE proowner <> outbox_owner
+  LOOP
+    EXECUTE format('ALTER %s OWNER TO %s', command, outbox_owner);
+  END LOOP;
+  -- pg_dump reads the relays' table and the sequence, and relays of release 0.14 use that table without the view. A role
+  -- may read the other objects if it may read the outbox, and may do more with them if it may update the outbox.
+  FOR command IN
+    WITH objects AS (
+      SELECT 'sealane_outbox_relays'::regclass AS relays, 'sealane_outbox_state'::regclass AS state,
+        pg_get_serial_sequence('sealane_outbox', 'seq')::regclass AS numbers
+    ), held AS (
+      SELECT oid::regclass AS object, privilege_type, grantee, coalesce(nullif(grantee, 0)::regrole::text, 'PUBLIC') AS who
+      FROM objects, pg_class c,
+        LATERAL (SELECT relacl AS list UNION ALL SELECT attacl FROM pg_attribute WHERE attrelid = c.oid) lists,
+        aclexplode(list)
+      WHERE oid IN (outbox, relays, state, numbers) AND grantee <> relowner AND NOT (oid = state AND grantee = 0)
+    )
+    SELECT format('REVOKE %s ON %s FROM %s CASCADE', privilege_type, object, who) FROM held
+    WHERE object <> outbox
+      AND NOT has_any_column_privilege(grantee, outbox, CASE privilege_type WHEN 'SELECT' THEN 'SELECT' ELSE 'UPDATE' END)
+    UNION SELECT format('GRANT %s%s ON %s TO %s', needed, columns, other, who)
+    FROM objects, held h, LATERAL (VALUES
+      ('SELECT', 'SELECT', '', relays), ('SELECT', 'SELECT', '', numbers),
+      ('UPDATE', 'INSERT', '', relays), ('UPDATE', 'UPDATE', ' (seen_at)', relays)) rules (given, needed, columns, other)
+    WHERE object = outbox AND privilege_type = given AND other IS NOT NULL
+      AND NOT EXISTS (SELECT FROM held WHERE (object, privilege_type, grantee) = (other, needed, h.grantee))
+  LOOP
+    EXECUTE command;
+  END LOOP;
+EXCEPTION WHEN OTHERS OR query_canceled THEN
+  IF to_regclass('sealane_outbox') IS NULL THEN
+    RAISE 'sealane_outbox was not created: %', SQLERRM USING ERRCODE = SQLSTATE;
+  END IF;
+  -- An application that runs this at its start goes on working with the table as it is.
+  RAISE WARNING 'sealane_outbox was not brought up to date: %', SQLERRM USING ERRCODE = SQLSTATE;
+END work;
+PERFORM set_config(key, value, true) FROM jsonb_each_text(callers_settings);
 END $schema$;

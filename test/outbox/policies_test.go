@@ -15,7 +15,7 @@ import (
 	"github.com/sealane/sealane/test/support/testwait"
 )
 
-var roleNames = regexp.MustCompile(`\b(relay|relays|shop|anon|authenticated)\b`)
+var roleNames = regexp.MustCompile(`\b(relay|relays|shop|keeper|backup|stranger)\b`)
 
 // execWithRoles runs SQL that names roles. All tests share a server, so each role gets the database's name as a suffix.
 func (f *fixture) execWithRoles(sql string) {
@@ -80,21 +80,8 @@ func TestMissingPolicyIsReportedWithItsRemedy(t *testing.T) {
 func TestPoliciesOfTheManual(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t).startNode()
-	// Supabase's default privileges.
-	f.execWithRoles(`CREATE ROLE anon; CREATE ROLE authenticated; DROP TABLE sealane_outbox;
-		ALTER DEFAULT PRIVILEGES IN SCHEMA public GRANT ALL ON TABLES TO anon, authenticated`)
-	f.cli(0, "outbox init")
-	open := f.withRoles(`SELECT count(*)::text FROM unnest('{anon,authenticated}'::text[]) role
-		WHERE has_table_privilege(role, 'sealane_outbox', 'SELECT, INSERT, UPDATE, DELETE, TRUNCATE, TRIGGER')`)
-	if n := f.text(open); n != "2" {
-		t.Fatalf("the default privileges open the table to %s roles, want 2", n)
-	}
 	f.useRelayRole()
 	f.execWithRoles(manualSQL(t, "ALTER TABLE sealane_outbox ENABLE ROW"))
-	f.execWithRoles(manualSQL(t, "REVOKE"))
-	if n := f.text(open); n != "0" {
-		t.Errorf("the table is still open to %s roles", n)
-	}
 
 	tx := f.begin()
 	_, err := tx.Exec(t.Context(), f.withRoles("SET LOCAL ROLE shop"))

@@ -2,6 +2,7 @@
 package postgres
 
 import (
+	"cmp"
 	"os"
 	"os/exec"
 	"os/user"
@@ -24,9 +25,11 @@ type Server struct {
 }
 
 // New prepares a server in an empty directory. Every user must be able to reach that, which rules out t.TempDir.
+// SEALANE_TEST_POSTGRES chooses a version, by a name for the script install such as postgresql-13.
 func New(t testing.TB, dir string) *Server {
 	t.Helper()
-	program, err := filepath.EvalSymlinks(programs.Find(t, "postgres"))
+	name := cmp.Or(os.Getenv("SEALANE_TEST_POSTGRES"), "postgres")
+	program, err := filepath.EvalSymlinks(programs.Find(t, name))
 	check(t, err)
 	s := &Server{Bin: filepath.Dir(program), Dir: dir}
 	if os.Geteuid() != 0 {
