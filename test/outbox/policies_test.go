@@ -54,7 +54,7 @@ func TestRelayShowsItsPresenceWithTheManualsGrants(t *testing.T) {
 	f.parkKeys(1)
 	f.commit(order("1", "behind a parked row"))
 	f.startRelay(quickly, nil)
-	f.awaitRows(2, `(SELECT seen_at FROM sealane_outbox_relays) >= created_at`)
+	f.awaitRows(2, `(SELECT seen_at FROM sealane_outbox_relays WHERE namespace = 'default') >= created_at`)
 }
 
 func TestMissingPolicyIsReportedWithItsRemedy(t *testing.T) {
