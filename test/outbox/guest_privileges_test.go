@@ -61,8 +61,10 @@ func TestGuestKeepsTheReleasedRelayWorkingWithColumnGrants(t *testing.T) {
 	released := releasedBinary(t)
 	g := newGuest(t, "0.14")
 	g.startNode()
-	columns := g.text("SELECT string_agg(attname, ', ') FROM pg_attribute WHERE attrelid = 'sealane_outbox'::regclass AND attnum > 0")
-	g.must("keeper", "TRUNCATE sealane_outbox; GRANT SELECT (xmin, "+columns+"), UPDATE ("+columns+`), DELETE ON sealane_outbox TO shop`)
+	columns := g.text(`SELECT string_agg(attname, ', ') FROM pg_attribute
+		WHERE attrelid = 'sealane_outbox'::regclass AND attnum > 0`)
+	g.must("keeper", "TRUNCATE sealane_outbox")
+	g.must("keeper", "GRANT SELECT (xmin, "+columns+"), UPDATE ("+columns+`), DELETE ON sealane_outbox TO shop`)
 	g.execWithRoles("GRANT shop TO relay")
 	g.must("keeper", "GRANT SELECT (id) ON sealane_outbox TO backup")
 	g.init("keeper")
