@@ -23,8 +23,8 @@ import (
 //go:embed schema.sql
 var schema string
 
-// Schema returns one SQL statement that creates the table sealane_outbox in the current schema, unless it exists.
-// It brings a table of an earlier release up to date, except for the indexes of a large one, which
+// Schema returns one SQL statement that creates the table sealane_outbox in the current schema, unless the search path
+// has one. It brings a table of an earlier release up to date, except for the indexes of a large one, which
 // `sealane outbox init` builds without blocking inserts.
 func Schema() string { return schema }
 
@@ -50,7 +50,7 @@ type Message struct {
 	// Traceparent and Tracestate are the W3C trace context.
 	Traceparent, Tracestate string
 
-	// EventType and OriginStream are what subscriptions filter by. For a stream only.
+	// EventType and OriginStream are what subscriptions filter by. OriginStream is for a stream only.
 	EventType, OriginStream string
 	// Versions has the payload of each newer version of EventType, by its type. For a stream only.
 	Versions map[string][]byte

@@ -364,6 +364,14 @@ BEGIN
         WHEN NEW.expire_at > clock_timestamp() + interval '17568h' THEN 'expire_at must be at most 732 days ahead'
         WHEN NEW.expire_at <= NEW.deliver_at THEN 'expire_at must be later than deliver_at'
       END;
+      -- The event type of a submit is an attribute, in which form relays of every release pass it on.
+      IF problem IS NULL AND NEW.destination IS NOT NULL AND NEW.event_type <> '' THEN
+        IF NEW.attributes->>'event-type' <> NEW.event_type THEN
+          problem := 'event_type differs from the attribute event-type, which carries it';
+        END IF;
+        NEW.attributes := NEW.attributes || jsonb_build_object('event-type', NEW.event_type);
+        NEW.event_type := '';
+      END IF;
       IF problem IS NULL AND NEW.attributes <> '{}' AND jsonb_typeof(NEW.attributes) = 'object' THEN
         SELECT CASE
           WHEN count(*) > 62 OR sum(octet_length(key || value)) > 8118

@@ -67,13 +67,13 @@ func (d *Database) readForm(ctx context.Context) (form, error) {
 	found, err := query[form](ctx, d, `
 SELECT attgenerated = '',
   coalesce((
-    SELECT substring(pg_get_expr(adbin, adrelid) FROM '^''(.*)''::text$')
+    SELECT substring(pg_get_expr(adbin, adrelid) FROM '^''(.*)''::"?text"?$')
     FROM pg_attrdef JOIN pg_attribute a ON (a.attrelid, a.attnum) = (adrelid, adnum)
     WHERE adrelid = target.attrelid AND a.attname = 'namespace' AND target.attgenerated = ''), ''),
-  (SELECT count(*) FROM pg_index WHERE indisvalid AND indexrelid = ANY (ARRAY(
-    SELECT to_regclass(name) FROM unnest($1::text[]) name))) = cardinality($1),
+  (SELECT count(*) FROM pg_index JOIN pg_class ON oid = indexrelid
+   WHERE indrelid = target.attrelid AND indisvalid AND relname = ANY ($1::text[])) = cardinality($1),
   attgenerated = '' AND to_regclass('sealane_outbox_relays') IS NOT NULL,
-  EXISTS (SELECT FROM pg_attribute WHERE attrelid = target.attrelid AND attname = 'cancels')
+  EXISTS (SELECT FROM pg_attribute WHERE attrelid = target.attrelid AND attname = 'published_event_id')
     AND to_regclass('sealane_outbox_state') IS NOT NULL
 FROM pg_attribute target WHERE attrelid = 'sealane_outbox'::regclass AND attname = 'target'`, indexNames())
 	if len(found) == 0 {

@@ -144,7 +144,7 @@ WHERE namespace = '*' AND cluster = $4 AND ($5 OR challenged_at < now() - `+sile
 func (d *Database) challenge(ctx context.Context, cluster string, heir *string) error {
 	_, err := d.exec(ctx, `
 UPDATE sealane_outbox_state SET challenged_at = coalesce(challenged_at, now()), challenger = coalesce($2, challenger)
-WHERE namespace = '*' AND cluster = $1 AND (challenged_at IS NULL OR challenger IS NULL AND $2 IS NOT NULL)`,
+WHERE namespace = '*' AND cluster = $1 AND (challenged_at IS NULL OR challenger IS NULL AND $2::text IS NOT NULL)`,
 		cluster, heir)
 	return err
 }

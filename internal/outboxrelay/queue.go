@@ -84,7 +84,7 @@ func (q *queue) named() bool { return strings.Count(q.name, "/") == 2 && q.name[
 
 // target returns where the queue's rows go. recorded is the namespace of those that have none, unless it is empty.
 func (q *queue) target(recorded string) *sealanev1.OutboxTarget {
-	t := &sealanev1.OutboxTarget{Lanes: q.everRefused}
+	t := &sealanev1.OutboxTarget{}
 	rest, name, _ := strings.CutLast(q.name, "/")
 	if strings.HasSuffix(rest, "stream") {
 		t.Stream = name

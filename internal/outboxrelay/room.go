@@ -13,6 +13,9 @@ import (
 	"github.com/sealane/sealane/client"
 )
 
+// fewQueues is the most queues whose lanes are always looked at. Of more queues, a scan takes only a few rows each.
+const fewQueues = 16
+
 var errOtherCluster = errors.New("another cluster answers at the relay's address")
 
 // askRoom asks Sealane how many rows of each queue it would accept, and returns the queues that have room. A try writes
@@ -21,7 +24,9 @@ func (s *scheduler) askRoom(ctx context.Context, share share, queues []*queue) (
 	var req sealanev1.CheckOutboxRequest
 	if share != changesShare {
 		for _, q := range queues {
-			req.Targets = append(req.Targets, q.target(s.form.Recorded))
+			t := q.target(s.form.Recorded)
+			t.Lanes = q.everRefused || len(queues) <= fewQueues
+			req.Targets = append(req.Targets, t)
 		}
 	}
 	resp, failure := s.cluster.check(ctx, &req)

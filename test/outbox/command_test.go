@@ -39,6 +39,7 @@ func (f *fixture) startRelayOf(binary, addr string, flags ...string) (relay *rea
 type withholder struct {
 	sealanev1.UnimplementedStreamServiceServer
 	sealanev1.UnimplementedQueryServiceServer
+	sealanev1.UnimplementedDeliveryServiceServer
 	node       *client.Client
 	hold, held atomic.Bool
 }
@@ -56,6 +57,10 @@ func (w *withholder) GetCaller(ctx context.Context, r *sealanev1.GetCallerReques
 	return w.node.Query().GetCaller(ctx, r)
 }
 
+func (w *withholder) CheckOutbox(ctx context.Context, r *sealanev1.CheckOutboxRequest) (*sealanev1.CheckOutboxResponse, error) {
+	return w.node.Delivery().CheckOutbox(ctx, r)
+}
+
 // The relay is killed at the worst moment: its rows are in the stream, and not marked.
 func TestTwoRelaysAndOneKilled(t *testing.T) {
 	t.Parallel()
@@ -63,6 +68,7 @@ func TestTwoRelaysAndOneKilled(t *testing.T) {
 	proxy, w := grpc.NewServer(), &withholder{node: f.client}
 	sealanev1.RegisterStreamServiceServer(proxy, w)
 	sealanev1.RegisterQueryServiceServer(proxy, w)
+	sealanev1.RegisterDeliveryServiceServer(proxy, w)
 	victim, _ := f.startRelayProcess(testapi.Serve(t, proxy))
 	survivor, _ := f.startRelayProcess(f.node.GRPC)
 

@@ -85,7 +85,7 @@ func (f *fixture) wantOrders(name, want string) {
 
 // customer is a name that passes from owner to owner. A row's payload is "name owner key number".
 type customer struct {
-	sync.Mutex // is held by a transaction with a row of the customer, and by a final deletion
+	sync.Mutex // is held by a transaction with a row of the customer, and from a final deletion until the next sign-up
 	name       string
 	owner      int
 	rows       int
@@ -117,13 +117,12 @@ func (f *fixture) change(ctx context.Context, c *customer, random *rand.Rand) er
 		return err
 	}
 	c.Lock()
+	defer c.Unlock()
 	c.received = append(c.received, received)
-	_, err = f.client.DeleteNamespaceNow(ctx, c.name, "left for good")
-	c.owner++
-	c.Unlock()
-	if err != nil {
+	if _, err = f.client.DeleteNamespaceNow(ctx, c.name, "left for good"); err != nil {
 		return err
 	}
+	c.owner++
 	wait()
 	return f.signUp(ctx, c.name)
 }

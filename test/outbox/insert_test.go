@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	_ "github.com/jackc/pgx/v5/stdlib"
+
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 
 	"github.com/sealane/sealane/internal/outboxrelay"
@@ -173,7 +174,7 @@ func TestBadRowsAreRefusedAtInsert(t *testing.T) {
 		`(payload) VALUES ('x')`:                                "either_stream_or_destination",
 		`(stream, destination) VALUES ('a', 'b')`:               "either_stream_or_destination",
 		`(destination) VALUES ('or ders')`:                      "valid_name",
-		`(destination, event_type) VALUES ('a', 'b')`:           "need_a_stream",
+		`(destination, origin_stream) VALUES ('a', 'b')`:        "need_a_stream",
 		`(stream, headers) VALUES ('a', '{"a": "b"}')`:          "need_a_destination",
 		`(destination, deliver_at) VALUES ('a', 'infinity')`:    "finite",
 		`(stream, ordering_key) VALUES ('a', repeat('k', 256))`: "255_bytes",

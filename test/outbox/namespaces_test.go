@@ -28,8 +28,8 @@ func (f *fixture) withCustomers(names ...string) *fixture {
 
 // pad makes the table too large for the indexes that the schema builds by itself.
 func (f *fixture) pad() {
-	f.exec(`INSERT INTO sealane_outbox (stream, payload, published_at, published_id)
-		SELECT 'padding', convert_to(repeat('x', 1500), 'UTF8'), now(), '0-1' FROM generate_series(1, 12000)`)
+	f.exec(`INSERT INTO sealane_outbox (stream, payload, published_at)
+		SELECT 'padding', convert_to(repeat('x', 1500), 'UTF8'), now() FROM generate_series(1, 12000)`)
 }
 
 func (f *fixture) hasFinding(text string) bool {
@@ -127,7 +127,7 @@ func TestRowsWithoutANamespaceWaitWhileTwoRelaysMightBeMeant(t *testing.T) {
 		}
 		f.commit(order("k", "1"), order("k", "2"))
 		f.cli(0, "outbox init") // after a migration, each relay at first finds only itself in the list
-		f.awaitRows(3, "tries = 0 AND (SELECT count(*) FROM sealane_outbox_relays) = 2")
+		f.awaitRows(3, "tries = 0 AND (SELECT count(*) FROM sealane_outbox_relays WHERE namespace <> '*') = 2")
 		for _, relay := range relays {
 			check(t, relay.Kill())
 		}

@@ -28,7 +28,7 @@ func (f *fixture) other() *fixture {
 // startDev starts a node without a disk, which has the stream "orders".
 func (f *fixture) startDev() *realnode.Process {
 	file := f.t.TempDir() + "/definitions.yaml"
-	testfile.Write(f.t, file, "streams: [{name: orders}]\n")
+	testfile.Write(f.t, file, "{kind: stream, name: orders}\n")
 	return realnode.Background(f.t, f.withDatabase(realnode.Command(f.t, "dev", "-f", file,
 		"--grpc-addr=127.0.0.1:0", "--http-addr=127.0.0.1:0")))
 }
@@ -60,13 +60,13 @@ func TestASecondClusterTakesNothing(t *testing.T) {
 	}
 
 	// The relays of another namespace have not made this row doubtful.
-	f.node.Start()
+	f.node.Start("--outbox-database", f.url)
 	f.audit()
 
 	move := "outbox move --addr " + staging.node.GRPC
 	contains(t, f.cli(2, move), "belongs to cluster", "--yes")
 	staging.node.Stop()
-	staging.node.Start("--outbox-namespace=default", "--outbox-retention=1h")
+	staging.node.Start("--outbox-database", f.url)
 	contains(t, f.cli(0, move+" --yes"), "belongs to cluster")
 	f.commit(order("a", "moved"))
 	f.awaitPublished()
@@ -116,7 +116,7 @@ func TestAClaimIsVoidInACopy(t *testing.T) {
 	unused.commit(order("a", "test"))
 	unused.awaitPublished()
 
-	f.node.Start()
+	f.node.Start("--outbox-database", f.url)
 	f.commit(order("a", "1"))
 	f.audit()
 	f.node.Stop()
@@ -147,7 +147,7 @@ func TestOnlyTheClusterThatPublishedTheRowsClaimsATable(t *testing.T) {
 				stop = staging.startRelay(quickly, nil)
 				testwait.Until(t, "a refusal", func() bool { return strings.Contains(staging.relay.Trouble(), "another cluster") })
 				stop()
-				realnode.HTTP(t, "POST", "http://"+staging.node.HTTP+"/v1/streams/orders/entries?ordering_key=a", "{}")
+				staging.node.CLI("stream", "publish", "orders", "--ordering-key=a", "--payload=other")
 			}
 			f.startRelay(quickly, nil)
 			f.audit()
@@ -188,7 +188,7 @@ func TestARestoredClusterInheritsTheTableAtItsResume(t *testing.T) {
 	f.awaitPublished()
 	restored.wantPayloads("a", "2")
 
-	f.node.Start()
+	f.node.Start("--outbox-database", f.url)
 	f.awaitFinding("so this one takes no rows")
 }
 
@@ -209,6 +209,6 @@ func TestAPracticeRestoreNeverInherits(t *testing.T) {
 	f.exec("UPDATE sealane_outbox_relays SET challenged_at = now() - interval '1 hour'")
 	relay, _ = practice.startRelayProcess(practice.node.GRPC)
 	relay.Await(t, "so this one takes no rows")
-	f.node.Start()
+	f.node.Start("--outbox-database", f.url)
 	f.audit()
 }

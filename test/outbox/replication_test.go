@@ -45,6 +45,10 @@ func TestFailoverToAReplicaThatLacksPublishedRows(t *testing.T) {
 func TestRelayWaitsForASynchronousStandby(t *testing.T) {
 	t.Parallel()
 	f := startPrimary(t, "synchronous")
+	stop := f.startRelay(quickly, nil)
+	f.commit(order("", "first"))
+	f.awaitPublished() // the relay's notes in the table would wait for the standby too
+	stop()
 	standby := f.postgres.startStandby(t, "awaited")
 	standby.Crash()
 	f.exec("ALTER SYSTEM SET synchronous_standby_names = '*'")

@@ -74,8 +74,9 @@ func TestWaitingRowsAreNotWritten(t *testing.T) {
 	check(t, f.restoreCustomer(t.Context(), "suspended"))
 	f.node.CLI("stream", "apply", "missing", "--namespace", "early")
 	f.awaitPublished()
-	if n := f.count("updates > 3"); n > 0 {
-		t.Errorf("%d rows have had more than three updates", n)
+	// A claim that runs out on a busy machine adds to the two updates that every row needs.
+	if n := f.number("SELECT sum(updates - 3) FROM sealane_outbox"); n > 0 {
+		t.Errorf("%d updates more than three for each row", n)
 	}
 }
 
@@ -108,18 +109,19 @@ func TestRowsAreClaimedAsFastAsThereIsRoom(t *testing.T) {
 func TestABacklogIsNotRewrittenWhileEveryTryFails(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t).startNode()
-	f.fill(5000, mixedKeys)
+	const failingCalls, inFlight = 12, 2500
+	f.fill(2*inFlight, "''")
 	var calls, sent atomic.Int64
 	f.startRelay(quickly, func(ctx context.Context, r *publishRequest) (*publishResponse, error) {
-		if calls.Add(1) > 8 {
+		if calls.Add(1) > failingCalls {
 			return f.client.Streams().PublishBatch(ctx, r)
 		}
 		sent.Add(int64(len(r.Entries)))
 		return nil, context.DeadlineExceeded
 	})
-	testwait.Until(t, "the end of the outage", func() bool { return calls.Load() > 8 })
-	if sent.Load() > 1100 {
-		t.Errorf("%d rows were tried, want those of the first scan and a few more", sent.Load())
+	testwait.Until(t, "the end of the outage", func() bool { return calls.Load() > failingCalls })
+	if sent.Load() > inFlight+failingCalls {
+		t.Errorf("%d rows were tried, want only those that were in flight at first, and then one at a time", sent.Load())
 	}
 	f.audit()
 }

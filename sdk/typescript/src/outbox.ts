@@ -17,6 +17,7 @@ interface Common extends Times {
   namespace?: string;
   payload?: Payload;
   content_type?: string;
+  event_type?: string;
   ordering_key?: string;
   attributes?: Record<string, string>;
   traceparent?: string;
@@ -25,7 +26,6 @@ interface Common extends Times {
 
 interface ForStream {
   stream: string;
-  event_type?: string;
   origin_stream?: string;
   /** The payload of each newer version of event_type, by its type. */
   versions?: Record<string, Payload>;

@@ -139,7 +139,7 @@ func (c *processes) intercept(_ *play, step model.Step) (model.Answer, bool) {
 
 // insert adds the row of an event.
 func (c *processes) insert(tx pgx.Tx, s model.Insert) error {
-	row := outbox.Message{Namespace: &s.Customer, Destination: s.Target, OrderingKey: s.OrderingKey}
+	row := outbox.Message{Namespace: &s.Customer, Destination: s.Target, EventType: s.Type, OrderingKey: s.OrderingKey}
 	row.Attributes = map[string]string{"user": s.User}
 	due := now().Add(s.Delay)
 	if s.Delay > 0 {
@@ -151,9 +151,6 @@ func (c *processes) insert(tx pgx.Tx, s model.Insert) error {
 	row.Payload = payload{s.Event, 1}.bytes()
 	if s.Target == "" {
 		row.Stream = stream
-		row.EventType = s.Type
-	} else {
-		row.Attributes["event-type"] = s.Type
 	}
 	if s.BothVersions {
 		row.Versions = map[string][]byte{typeIn(2, s.Type): payload{s.Event, 2}.bytes()}

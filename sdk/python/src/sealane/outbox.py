@@ -39,8 +39,8 @@ class Message(Times, total=False):
     traceparent: str
     tracestate: str
     event_type: str
-    """For a stream only, like origin_stream and versions."""
     origin_stream: str
+    """For a stream only, like versions."""
     versions: Mapping[str, Payload]
     """The payload of each newer version of event_type, by its type."""
     headers: Mapping[str, str]
