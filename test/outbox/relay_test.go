@@ -233,7 +233,23 @@ func TestRowsCanBeSentAgainAfterARestore(t *testing.T) {
 	f.fill(20, mixedKeys)
 	f.startRelay(quickly, nil)
 	f.awaitPublished()
-	f.exec("UPDATE sealane_outbox SET published_at = NULL, published_id = NULL")
-	f.awaitPublished()
+	f.exec(manualSQL(t, "UPDATE sealane_outbox SET published_at"))
+	f.awaitRows(20, "published_at IS NOT NULL AND tries > 1")
 	f.audit()
+}
+
+func TestTheManualErasesRows(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	for _, namespace := range []string{"acme", "bolt"} {
+		for _, user := range []string{"ann", "bob"} {
+			m := orderOf(namespace, "", namespace+" "+user)
+			m.Attributes = map[string]string{"user": user, "plan": "free"}
+			f.commit(m)
+		}
+	}
+	f.exec(manualSQL(t, "DELETE"))
+	if f.count("true") != 3 || f.count("payload = 'acme ann'") != 0 {
+		t.Error("the statement has removed the wrong rows")
+	}
 }
