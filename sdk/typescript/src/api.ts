@@ -140,7 +140,7 @@ export class Api {
     return this.transport.call({ method: "GET", path: "/v1/messages/{id}", variables: [id], fields, idempotent: true }, options);
   }
 
-  /** Cancels a generation that has no attempt in flight and none unknown. Otherwise it fails with FAILED_PRECONDITION, TOO_LATE. If the generation has already ended, even by a cancel, it fails with FAILED_PRECONDITION, ALREADY_TERMINAL, and names the state. */
+  /** Cancels a generation that has no attempt in flight and none unknown. Otherwise it fails with FAILED_PRECONDITION, TOO_LATE. If the generation has already ended, even by a cancel, it fails with FAILED_PRECONDITION, ALREADY_TERMINAL, whose metadata has the state. */
   cancel(id: string, fields: types.CancelBody = {}, options?: CallOptions): Promise<types.CancelResponse> {
     return this.transport.call({ method: "POST", path: "/v1/messages/{id}:cancel", variables: [id], fields, shape: ["generation", "message_id", "position", "state"] }, options);
   }

@@ -548,6 +548,32 @@ export interface CatalogEventTypeOutput {
   text: string;
 }
 
+/** What a relay asks before it changes an outbox table. */
+export interface CheckOutboxRequest {
+  /** Up to 1,000 rows that some cluster has accepted. */
+  receipts?: OutboxReceipt[];
+  /** Up to 1,000 targets for which rows wait. */
+  targets?: OutboxTarget[];
+}
+
+/** The cluster, and what it would accept. The answering node may be a moment behind. */
+export interface CheckOutboxResponse {
+  /** It was restored, and has not been resumed. */
+  awaits_resume: boolean;
+  /** The cluster's incarnation, 16 hexadecimal digits. */
+  cluster_id: string;
+  /** The incarnation of the first cluster from whose backups this one descends, or else its own. */
+  founded_as: string;
+  /** The cluster has no disk, and ends with its process. */
+  in_memory: boolean;
+  /** At least one of the receipts is from this cluster or one that it descends from, and none is from another. */
+  recognized: boolean;
+  /** One for each target, in their order. */
+  rooms: OutboxRoom[];
+  /** It has apply version 15 or later, so all its nodes answer this call. */
+  upgraded: boolean;
+}
+
 /** A target's circuit. Persisted; survives failover. */
 export interface Circuit {
   /** When it changed last; absent if it never did. */
@@ -3843,6 +3869,36 @@ export interface OperationTarget {
   state: TargetState;
 }
 
+/** The answer that a row has got. */
+export interface OutboxReceipt {
+  /** The row's ID. */
+  idempotency_key?: string;
+  /** The ID of its entry or message. */
+  published_id?: string;
+  /** Where it was sent. */
+  target?: OutboxTarget;
+}
+
+/** What a target would accept now. Nothing is reserved. */
+export interface OutboxRoom {
+  /** The error that every message would get, if messages is 0. */
+  error?: Status;
+  /** How many messages its quota and its lanes have room for, counted up to 10,000. */
+  messages: number;
+}
+
+/** A stream or a destination. */
+export interface OutboxTarget {
+  /** Name of a destination, if stream is empty. */
+  destination?: string;
+  /** Also look at the destination's lanes, which takes longer. */
+  lanes?: boolean;
+  /** Its namespace, as in a SubmitRequest. */
+  namespace?: string;
+  /** Name of a stream. */
+  stream?: string;
+}
+
 /** The result of one attempt: its side effect, its disposition and the evidence for them. */
 export interface Outcome {
   /** What it says about message and lane. */
@@ -4830,13 +4886,13 @@ export interface RestoredBackup {
 
 /** Lifts one pause of the cluster: that of a restore from a backup, or else that of a pause_cluster. The note of its target says which pause remains. */
 export interface ResumeCluster {
-  /** Resume although a cancellation of messages is still running. What it has not reached is sent. */
+  /** Resume although a cancellation of messages is still running. What it has not reached is sent. After a restore, also resume although another cluster relays the outbox, which then stays with that cluster. */
   force?: boolean;
 }
 
 /** Lifts one pause of the cluster: that of a restore from a backup, or else that of a pause_cluster. The note of its target says which pause remains. */
 export interface ResumeClusterOutput {
-  /** Resume although a cancellation of messages is still running. What it has not reached is sent. */
+  /** Resume although a cancellation of messages is still running. What it has not reached is sent. After a restore, also resume although another cluster relays the outbox, which then stays with that cluster. */
   force: boolean;
 }
 
@@ -5540,7 +5596,7 @@ export interface SubmitRequest {
   attributes?: Record<string, string>;
   /** Media type that is passed on, up to 255 bytes of printable ASCII. Empty: `application/octet-stream`. */
   content_type?: string;
-  /** When the message was written, for a sender that may hold it for long. If a namespace of this name has been deleted for good since then, the submit is refused (NAMESPACE_DELETED), so that the name's next owner never gets it. */
+  /** When the message was written, for a sender that may hold it for long. If a namespace of this name has been deleted for good since then, the submit is refused (NAMESPACE_DELETED), so that the name's next owner never gets it. One that was written between the deletion and the name's next use gets NAMESPACE_NOT_FOUND, with the metadata `deleted`. */
   created_at?: Time;
   /** Earliest delivery, up to 366 days ahead. Absent or past: at once. */
   deliver_at?: Time;

@@ -189,6 +189,19 @@ export type CatalogEventType = {
   replaces: string;
   retired: boolean;
 };
+export type CheckOutboxRequest = {
+  targets: OutboxTarget[];
+  receipts: OutboxReceipt[];
+};
+export type CheckOutboxResponse = {
+  cluster_id: string;
+  founded_as: string;
+  in_memory: boolean;
+  upgraded: boolean;
+  awaits_resume: boolean;
+  rooms: OutboxRoom[];
+  recognized: boolean;
+};
 export type Circuit = {
   phase: CircuitPhase;
   consecutive_failures: number;
@@ -1393,6 +1406,21 @@ export type OperationTarget = {
   matched_reasons: OperationCount[];
   refusals: OperationCount[];
   sample: OperationSample[];
+};
+export type OutboxReceipt = {
+  target?: OutboxTarget;
+  idempotency_key: string;
+  published_id: string;
+};
+export type OutboxRoom = {
+  messages: number;
+  error?: Status;
+};
+export type OutboxTarget = {
+  namespace: string;
+  stream: string;
+  destination: string;
+  lanes: boolean;
 };
 export type Outcome = {
   side_effect: SideEffect;

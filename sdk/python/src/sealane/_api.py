@@ -181,7 +181,7 @@ class Api(BlockingBase):
         return cast(types.GetMessageResponse, self._call(GET_MESSAGE, [id], fields))
 
     def cancel(self, id: str, **fields: Unpack[types.CancelBody]) -> types.CancelResponse:
-        """Cancels a generation that has no attempt in flight and none unknown. Otherwise it fails with FAILED_PRECONDITION, TOO_LATE. If the generation has already ended, even by a cancel, it fails with FAILED_PRECONDITION, ALREADY_TERMINAL, and names the state."""
+        """Cancels a generation that has no attempt in flight and none unknown. Otherwise it fails with FAILED_PRECONDITION, TOO_LATE. If the generation has already ended, even by a cancel, it fails with FAILED_PRECONDITION, ALREADY_TERMINAL, whose metadata has the state."""
         return cast(types.CancelResponse, self._call(CANCEL, [id], fields))
 
     def preflight(self, id: str, **fields: Unpack[types.PreflightQuery]) -> types.PreflightResponse:
@@ -435,7 +435,7 @@ class AsyncApi(AsyncBase):
         return cast(types.GetMessageResponse, await self._call(GET_MESSAGE, [id], fields))
 
     async def cancel(self, id: str, **fields: Unpack[types.CancelBody]) -> types.CancelResponse:
-        """Cancels a generation that has no attempt in flight and none unknown. Otherwise it fails with FAILED_PRECONDITION, TOO_LATE. If the generation has already ended, even by a cancel, it fails with FAILED_PRECONDITION, ALREADY_TERMINAL, and names the state."""
+        """Cancels a generation that has no attempt in flight and none unknown. Otherwise it fails with FAILED_PRECONDITION, TOO_LATE. If the generation has already ended, even by a cancel, it fails with FAILED_PRECONDITION, ALREADY_TERMINAL, whose metadata has the state."""
         return cast(types.CancelResponse, await self._call(CANCEL, [id], fields))
 
     async def preflight(self, id: str, **fields: Unpack[types.PreflightQuery]) -> types.PreflightResponse:

@@ -541,6 +541,32 @@ class CatalogEventTypeOutput(TypedDict):
     """What an endpoint with http.format is sent, such as `Invoice {{.invoice.number}} was paid.` Up to 1,024 bytes. Empty: only the type if another version has a text, and otherwise the type and the shortened payload."""
 
 
+class CheckOutboxRequest(TypedDict):
+    """What a relay asks before it changes an outbox table."""
+    receipts: NotRequired[list[OutboxReceipt]]
+    """Up to 1,000 rows that some cluster has accepted."""
+    targets: NotRequired[list[OutboxTarget]]
+    """Up to 1,000 targets for which rows wait."""
+
+
+class CheckOutboxResponse(TypedDict):
+    """The cluster, and what it would accept. The answering node may be a moment behind."""
+    awaits_resume: bool
+    """It was restored, and has not been resumed."""
+    cluster_id: str
+    """The cluster's incarnation, 16 hexadecimal digits."""
+    founded_as: str
+    """The incarnation of the first cluster from whose backups this one descends, or else its own."""
+    in_memory: bool
+    """The cluster has no disk, and ends with its process."""
+    recognized: bool
+    """At least one of the receipts is from this cluster or one that it descends from, and none is from another."""
+    rooms: list[OutboxRoom]
+    """One for each target, in their order."""
+    upgraded: bool
+    """It has apply version 15 or later, so all its nodes answer this call."""
+
+
 class Circuit(TypedDict):
     """A target's circuit. Persisted; survives failover."""
     changed_at: NotRequired[str]
@@ -3817,6 +3843,36 @@ class OperationTarget(TypedDict):
     """How far it is there."""
 
 
+class OutboxReceipt(TypedDict):
+    """The answer that a row has got."""
+    idempotency_key: NotRequired[str]
+    """The row's ID."""
+    published_id: NotRequired[str]
+    """The ID of its entry or message."""
+    target: NotRequired[OutboxTarget]
+    """Where it was sent."""
+
+
+class OutboxRoom(TypedDict):
+    """What a target would accept now. Nothing is reserved."""
+    error: NotRequired[Status]
+    """The error that every message would get, if messages is 0."""
+    messages: int
+    """How many messages its quota and its lanes have room for, counted up to 10,000."""
+
+
+class OutboxTarget(TypedDict):
+    """A stream or a destination."""
+    destination: NotRequired[str]
+    """Name of a destination, if stream is empty."""
+    lanes: NotRequired[bool]
+    """Also look at the destination's lanes, which takes longer."""
+    namespace: NotRequired[str]
+    """Its namespace, as in a SubmitRequest."""
+    stream: NotRequired[str]
+    """Name of a stream."""
+
+
 class Outcome(TypedDict):
     """The result of one attempt: its side effect, its disposition and the evidence for them."""
     disposition: Disposition
@@ -4809,13 +4865,13 @@ class RestoredBackup(TypedDict):
 class ResumeCluster(TypedDict):
     """Lifts one pause of the cluster: that of a restore from a backup, or else that of a pause_cluster. The note of its target says which pause remains."""
     force: NotRequired[bool]
-    """Resume although a cancellation of messages is still running. What it has not reached is sent."""
+    """Resume although a cancellation of messages is still running. What it has not reached is sent. After a restore, also resume although another cluster relays the outbox, which then stays with that cluster."""
 
 
 class ResumeClusterOutput(TypedDict):
     """Lifts one pause of the cluster: that of a restore from a backup, or else that of a pause_cluster. The note of its target says which pause remains."""
     force: bool
-    """Resume although a cancellation of messages is still running. What it has not reached is sent."""
+    """Resume although a cancellation of messages is still running. What it has not reached is sent. After a restore, also resume although another cluster relays the outbox, which then stays with that cluster."""
 
 
 class ResumeLane(TypedDict):
@@ -5516,7 +5572,7 @@ class SubmitRequest(TypedDict):
     content_type: NotRequired[str]
     """Media type that is passed on, up to 255 bytes of printable ASCII. Empty: `application/octet-stream`."""
     created_at: NotRequired[datetime | str]
-    """When the message was written, for a sender that may hold it for long. If a namespace of this name has been deleted for good since then, the submit is refused (NAMESPACE_DELETED), so that the name's next owner never gets it."""
+    """When the message was written, for a sender that may hold it for long. If a namespace of this name has been deleted for good since then, the submit is refused (NAMESPACE_DELETED), so that the name's next owner never gets it. One that was written between the deletion and the name's next use gets NAMESPACE_NOT_FOUND, with the metadata `deleted`."""
     deliver_at: NotRequired[datetime | str]
     """Earliest delivery, up to 366 days ahead. Absent or past: at once."""
     destination: str

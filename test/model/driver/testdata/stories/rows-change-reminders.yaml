@@ -2,14 +2,14 @@
 - insert: {customer: acme, event: e1, type: invoice.paid, user: ann, ordering key: k1}
 - insert: {customer: acme, event: e2, type: invoice.paid, user: ann, ordering key: k1, delay: 45m}
 - change row: {event: e1, cancel: true}
-- change row: {event: e2, delay: 2d}
+- change row: {event: e2, delay: 48h}
 - sign up: {customer: acme}
 - apply: {customer: acme, target: billing, kind: endpoint, host: a}
 - insert: {customer: acme, event: e3, type: invoice.paid, user: ann, delay: 45m}
 - insert: {customer: acme, target: billing, event: e4, type: invoice.paid, user: ann, delay: 45m}
 - change row: {event: e2}
 - change row: {event: e2, cancel: true}
-- change row: {event: e4, delay: 2d}
+- change row: {event: e4, delay: 48h}
 - delete customer: {customer: acme}
 - change row: {event: e3, cancel: true}
 - change row: {event: e3, cancel: true}
