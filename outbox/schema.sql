@@ -325,7 +325,8 @@ BEGIN
     END $hold$;
     DROP TRIGGER IF EXISTS sealane_outbox_hold ON sealane_outbox;
     CREATE TRIGGER sealane_outbox_hold BEFORE UPDATE OF tries ON sealane_outbox
-      FOR EACH ROW WHEN (NEW.tries > OLD.tries) EXECUTE FUNCTION sealane_outbox_hold();
+      FOR EACH ROW WHEN (NEW.tries > OLD.tries AND current_setting('sealane.changes_wait', true) IS DISTINCT FROM 'false')
+        EXECUTE FUNCTION sealane_outbox_hold();
 
     -- These checks are no constraints, because a constraint would also fail the relay's updates of an older row.
     CREATE OR REPLACE FUNCTION sealane_outbox_check() RETURNS trigger LANGUAGE plpgsql AS $check$

@@ -79,6 +79,9 @@ func (d *Database) claim(ctx context.Context, b *batch, timeout time.Duration) (
 		// The table may have changed hands since the last survey.
 		allowed = `NOT EXISTS (SELECT FROM sealane_outbox_state WHERE cluster NOT IN ('', $3) AND place = ` + place + `)`
 		args = append(args, b.form.self.ClusterId)
+		// The trigger that holds changed rows back would double the cost of a claim, so it is told when there are none.
+		allowed += ` AND (SELECT set_config('sealane.changes_wait',
+    EXISTS (SELECT` + changesShare.source.from(keyed, `= ''`) + `)::text, true)) IS NOT NULL`
 	}
 	if b.changes {
 		allowed += ` AND NOT EXISTS (
