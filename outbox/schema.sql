@@ -336,6 +336,18 @@ BEGIN
       -- A change has the empty target, which no relay of release 0.14 or earlier lists. The changes of one row keep
       -- their order, and are found through the index sealane_outbox_keyed.
       IF num_nonnulls(NEW.cancels, NEW.reschedules) > 0 THEN
+        problem := CASE
+          WHEN num_nonnulls(NEW.stream, NEW.destination, NEW.cancels, NEW.reschedules) > 1
+            THEN 'cancels and reschedules exclude each other, a stream and a destination'
+          WHEN NEW.cancels IS NOT NULL AND num_nonnulls(NEW.deliver_at, NEW.expire_at) > 0
+            THEN 'cancels excludes deliver_at and expire_at'
+          -- A name would look like a limit on whose row is changed. The column's default is none.
+          WHEN NEW.namespace IS NOT NULL AND NOT EXISTS (
+            SELECT FROM pg_attrdef JOIN pg_attribute ON (attrelid, attnum) = (adrelid, adnum)
+            WHERE adrelid = TG_RELID AND attname = 'namespace'
+              AND starts_with(pg_get_expr(adbin, adrelid), quote_literal(NEW.namespace) || '::'))
+            THEN 'namespace must be left out with cancels and reschedules, which name a row of any namespace'
+        END;
         NEW.namespace := NULL;
         NEW.ordering_key := coalesce(NEW.cancels, NEW.reschedules)::text;
       END IF;
@@ -348,6 +360,7 @@ BEGIN
         RETURN NEW;
       END IF;
       problem := CASE
+        WHEN problem IS NOT NULL THEN problem
         WHEN NEW.ordering_key ~ E'[\\x01-\\x1f\\x7f]'
           OR getdatabaseencoding() = 'UTF8' AND NEW.ordering_key ~ E'[\\x80-\\x9f]'
           THEN 'ordering_key has a control character'
@@ -511,7 +524,7 @@ EXCEPTION WHEN OTHERS OR query_canceled THEN
     RAISE 'sealane_outbox was not created: %', SQLERRM USING ERRCODE = SQLSTATE;
   END IF;
   -- An application that runs this at its start goes on working with the table as it is.
-  RAISE WARNING 'sealane_outbox was not brought up to date: %', SQLERRM USING ERRCODE = SQLSTATE;
+  RAISE WARNING 'sealane_outbox was not brought up to date: %', SQLERRM USING ERRCODE = SQLSTATE, TABLE = 'sealane_outbox';
 END work;
 PERFORM set_config(key, value, true) FROM jsonb_each_text(callers_settings);
 END $schema$;

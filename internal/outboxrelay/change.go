@@ -148,8 +148,10 @@ func (r *Relay) changePublished(ctx context.Context, f form, c *row, s *subject)
 		return "", r.db.changeSubject(ctx, c, s, `due_at = coalesce(c.deliver_at, now())`)
 	case e == nil, e.Reason == "NAMESPACE_NOT_FOUND" && !f.self.Upgraded: // which release 0.14 says during a suspension
 		return "", err
-	case e.Reason == "TOO_LATE", e.Reason == "ALREADY_TERMINAL", e.Code == codes.NotFound:
+	case e.Reason == "TOO_LATE", e.Reason == "ALREADY_TERMINAL":
 		return "too late: " + describe(err), nil
+	case e.Code == codes.NotFound:
+		return "this cluster does not have it any more, or another has accepted it: " + describe(err), nil
 	case e.Code == codes.InvalidArgument:
 		return describe(err), nil
 	}

@@ -137,7 +137,7 @@ func (r *Relay) survey(ctx context.Context, self identity) (form, error) {
 		return *last, nil
 	case f.Current:
 		wasAdmitted := last.admitted && last.self.ClusterId == f.self.ClusterId
-		if f.refusal, err = r.admit(ctx, f.self, wasAdmitted); err != nil {
+		if f.refusal, err = r.admit(ctx, f, wasAdmitted); err != nil {
 			return f, err
 		}
 	}

@@ -2,6 +2,7 @@ package outboxrelay
 
 import (
 	"context"
+	"fmt"
 	"time"
 )
 
@@ -35,10 +36,8 @@ type Failure struct {
 type Ended struct {
 	Expired int64 `json:"expired"`
 	Dropped int64 `json:"dropped"`
-	// Cancelled counts the rows that another row has cancelled before they were published. Refused counts the rows that
-	// could not cancel or reschedule another.
-	Cancelled int64 `json:"cancelled"`
-	Refused   int64 `json:"refused"`
+	// Refused counts the rows that could not cancel or reschedule another.
+	Refused int64 `json:"refused"`
 }
 
 // Status is the state of an outbox.
@@ -94,7 +93,7 @@ FROM (
 	return rows[0], nil
 }
 
-// Status reads the lag and up to limit failures: parked rows first, and the oldest first.
+// Status reads the lag and up to limit failures.
 func (d *Database) Status(ctx context.Context, limit int) (Status, error) {
 	conditional, err := d.checkPolicies(ctx, "SELECT")
 	if err != nil {
@@ -122,12 +121,14 @@ func (d *Database) Status(ctx context.Context, limit int) (Status, error) {
 		}
 		if o.holds() {
 			s.Cluster = o.Cluster
+		} else if s.Stranded == "" && s.Seconds > logInterval.Seconds() {
+			s.Stranded = "no cluster owns the table; if a relay is running, its log says why it takes no rows"
 		}
 	}
 	if f.Indexed {
 		ended, err := query[Ended](ctx, d, `
 SELECT count(*) FILTER (WHERE last_error LIKE 'expired:%'), count(*) FILTER (WHERE last_error LIKE 'dropped:%'),
-  count(*) FILTER (WHERE last_error LIKE 'cancelled:%'), count(*) FILTER (WHERE last_error LIKE 'refused:%')
+  count(*) FILTER (WHERE last_error LIKE 'refused:%')
 FROM sealane_outbox WHERE published_at IS NOT NULL AND published_id IS NULL`)
 		if err != nil {
 			return Status{}, err
@@ -141,8 +142,8 @@ FROM sealane_outbox WHERE published_at IS NOT NULL AND published_id IS NULL`)
 	return s, err
 }
 
-// failures lists up to limit unpublished rows whose last try failed. key is the SQL expression for a row's ordering
-// key.
+// failures lists up to limit unpublished rows whose last try failed. Parked rows come first and refused changes last, and
+// between them the targets take turns. key is the SQL expression for a row's ordering key.
 func (d *Database) failures(ctx context.Context, f form, key string, limit int) ([]Failure, error) {
 	return query[Failure](ctx, d, `
 SELECT id, coalesce(`+f.namespaceColumn()+`, ''), coalesce('stream/' || stream, 'destination/' || destination, 'change'),
@@ -150,8 +151,14 @@ SELECT id, coalesce(`+f.namespaceColumn()+`, ''), coalesce('stream/' || stream, 
 FROM (
   SELECT * FROM sealane_outbox WHERE `+keyed+` AND parked_at IS NULL
   UNION ALL SELECT * FROM sealane_outbox WHERE `+unkeyed+`
-  UNION ALL SELECT * FROM sealane_outbox WHERE parked_at IS NOT NULL) unpublished
-WHERE last_error IS NOT NULL ORDER BY parked_at IS NULL, seq LIMIT $1`, limit)
+  UNION ALL SELECT * FROM sealane_outbox WHERE parked_at IS NOT NULL
+  UNION ALL SELECT * FROM sealane_outbox
+  WHERE `+fmt.Sprint(f.Indexed)+` AND published_at IS NOT NULL AND published_id IS NULL AND last_error LIKE 'refused:%'
+) unpublished
+WHERE last_error IS NOT NULL
+ORDER BY CASE WHEN parked_at IS NOT NULL THEN 0 WHEN published_at IS NULL
+  THEN row_number() OVER (PARTITION BY `+f.namespaceColumn()+`, stream, destination, parked_at ORDER BY seq) END, seq
+LIMIT $1`, limit)
 }
 
 // Retry releases the parked rows with the given IDs, or all parked rows if ids is empty, and returns their number. A

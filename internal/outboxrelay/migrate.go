@@ -107,7 +107,7 @@ func (d *Database) Init(ctx context.Context, o InitOptions) (err error) {
 func (m *migration) onNotice(_ *pgconn.PgConn, n *pgconn.Notice) {
 	switch {
 	case n.SeverityUnlocalized != "WARNING":
-	case strings.HasPrefix(n.Message, "sealane_outbox was not brought up to date"):
+	case n.TableName == "sealane_outbox": // only a refusal names the table
 		m.refusal = n
 	default:
 		m.Progress("warning: " + n.Message)

@@ -60,7 +60,8 @@ const moveAdvice = "use another database, or give this cluster the table with `s
 
 // admit decides whether the relay's cluster may use the table, and claims the table if it can. It returns the reason
 // for a refusal.
-func (r *Relay) admit(ctx context.Context, self *clusterInfo, wasAdmitted bool) (refusal string, err error) {
+func (r *Relay) admit(ctx context.Context, f form, wasAdmitted bool) (refusal string, err error) {
+	self := f.self
 	o, err := r.db.readOwner(ctx)
 	switch own := o.Cluster != "" && o.Cluster == self.ClusterId; {
 	case err != nil:
@@ -81,7 +82,7 @@ func (r *Relay) admit(ctx context.Context, self *clusterInfo, wasAdmitted bool) 
 		return fmt.Sprintf("the table belongs to cluster %s for as long as its relays are running", o.Cluster),
 			r.db.challenge(ctx, o.Cluster, heir)
 	case !own && !o.InMemory && !o.bequeathsTo(self) && self.ClusterId != "" && !wasAdmitted:
-		if known, err := r.recognizes(ctx); err != nil || !known {
+		if known, err := r.recognizes(ctx, f.Recorded); err != nil || !known {
 			return "another cluster has published rows of the table, so this one takes none; " + moveAdvice, err
 		}
 	}
@@ -94,21 +95,21 @@ func (r *Relay) admit(ctx context.Context, self *clusterInfo, wasAdmitted bool) 
 	}
 	taken, err := r.db.take(ctx, self, o.Cluster, !o.holds())
 	if err == nil && !taken {
-		return r.admit(ctx, self, false) // another relay was quicker
+		return r.admit(ctx, f, false) // another relay was quicker
 	}
 	return "", err
 }
 
 // recognizes reports whether the relay's cluster has published the newest rows of the table, if there are any.
-func (r *Relay) recognizes(ctx context.Context) (bool, error) {
+func (r *Relay) recognizes(ctx context.Context, recorded string) (bool, error) {
 	type receipt struct {
 		Namespace                            *string
 		Stream, Destination, ID, PublishedID string
 	}
 	found, err := query[receipt](ctx, r.db, `
-SELECT namespace, coalesce(stream, ''), coalesce(destination, ''), id, published_id FROM sealane_outbox
-WHERE published_at IS NOT NULL AND published_id IS NOT NULL AND `+noChange+` ORDER BY published_at DESC LIMIT $1`,
-		sampledRows)
+SELECT coalesce(namespace, nullif($2, '')), coalesce(stream, ''), coalesce(destination, ''), id, published_id
+FROM sealane_outbox WHERE published_at IS NOT NULL AND published_id IS NOT NULL AND `+noChange+`
+ORDER BY published_at DESC LIMIT $1`, sampledRows, recorded)
 	if err != nil || len(found) == 0 {
 		return true, err
 	}

@@ -36,11 +36,12 @@ var mayMatch = map[string]string{
 	"sdk/python/src/sealane/_values.py":    "the json module's",
 	"sdk/typescript/src/refusal.ts":        "OpenSSL's",
 
-	"client/clienttest/node.go":     "the line by which a node says that it is ready, which scripts wait for too",
-	"internal/program/demo/node.go": "the same",
-	"sdk/typescript/src/testing.ts": "the same",
-	"internal/management/scrub":     "it logs an error only once",
-	"web/src/actions/Secret.tsx":    "the name of a standard, only to add a link to it",
+	"client/clienttest/node.go":       "the line by which a node says that it is ready, which scripts wait for too",
+	"internal/program/demo/node.go":   "the same",
+	"sdk/typescript/src/testing.ts":   "the same",
+	"internal/outboxrelay/migrate.go": "a declaration in the schema's SQL",
+	"internal/management/scrub":       "it logs an error only once",
+	"web/src/actions/Secret.tsx":      "the name of a standard, only to add a link to it",
 }
 
 // mayNameActor lists those that may put an actor into a text. Any other could show an operator's name to a customer.

@@ -58,7 +58,23 @@ func TestChangesOfUnpublishedRows(t *testing.T) {
 	f.wantRefusals(" too late, deliver_at must be earlier than the expire_at of the row, " +
 		"the table has no event or message with this ID")
 	f.wantPayloads("k", "advanced kept")
-	contains(t, f.cli(0, "outbox status -o json"), `"cancelled": 2,`, `"refused": 3,`, `"parked": 0,`)
+	contains(t, f.cli(0, "outbox status -o json"), `"refused": 3,`, `"parked": 0,`, "refused: too late")
+	f.awaitRows(2, "last_error LIKE 'cancelled:%'")
+}
+
+func TestAChangeTakesNothingThatItWouldIgnore(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	f.cli(0, "outbox init --namespace acme")
+	f.exec("INSERT INTO sealane_outbox (cancels) VALUES ($1)", someID)
+	for row, want := range map[string]string{
+		"namespace) VALUES ($1, 'bolt')": "namespace must be left out",
+		"deliver_at) VALUES ($1, now())": "cancels excludes deliver_at",
+		"reschedules) VALUES ($1, $1)":   "exclude each other",
+	} {
+		_, err := f.db.Exec(t.Context(), "INSERT INTO sealane_outbox (cancels, "+row, someID)
+		contains(t, fmt.Sprint(err), want)
+	}
 }
 
 func TestChangesOfPublishedRows(t *testing.T) {
@@ -172,5 +188,5 @@ func TestReleasedRelayLeavesChangedRows(t *testing.T) {
 	if owners := f.text("SELECT string_agg(cluster, '') FROM sealane_outbox_relays"); owners != "" {
 		t.Errorf("a cluster of release 0.14 owns the table, as %s", owners)
 	}
-	contains(t, f.cli(0, "outbox status -o json"), fmt.Sprintf(`"cancelled": %d,`, cancelled))
+	f.awaitRows(cancelled, "last_error LIKE 'cancelled:%'")
 }

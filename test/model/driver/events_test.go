@@ -22,7 +22,7 @@ func (c caller) eventStep(step model.Step) model.Answer {
 		switch {
 		case target != "":
 			return obj{"id": message}
-		case c.steps%3 == 0 && c.world().Upgraded:
+		case c.steps%3 == 0 && c.world().Upgraded && sent != nil: // a relay has sent the others
 			return obj{"stream": stream, "idempotency_key": sent["idempotency_key"], "ordering_key": sent["ordering_key"]}
 		}
 		return obj{"id": c.eitherID(event)}

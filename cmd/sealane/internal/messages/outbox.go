@@ -80,11 +80,11 @@ func printOutboxStatus(a *cli.App, s outboxrelay.Status) error {
 	if a.JSON() {
 		return a.PrintRaw(s)
 	}
-	ended := []string{"-", "-", "-", "-"}
+	ended := []string{"-", "-", "-"}
 	if s.Ended != nil {
-		ended = []string{fmt.Sprint(s.Expired), fmt.Sprint(s.Dropped), fmt.Sprint(s.Cancelled), fmt.Sprint(s.Refused)}
+		ended = []string{fmt.Sprint(s.Expired), fmt.Sprint(s.Dropped), fmt.Sprint(s.Refused)}
 	}
-	totals := cli.NewTable("PENDING", "LAG", "PARKED", "POSSIBLE DUPLICATES", "EXPIRED", "DROPPED", "CANCELLED", "REFUSED")
+	totals := cli.NewTable("PENDING", "LAG", "PARKED", "POSSIBLE DUPLICATES", "EXPIRED", "DROPPED", "REFUSED")
 	totals.Add(append([]string{
 		fmt.Sprint(s.Pending), cli.Duration(time.Duration(s.Seconds * float64(time.Second))),
 		fmt.Sprint(s.Parked), fmt.Sprint(s.PossibleDuplicates),

@@ -204,7 +204,8 @@ func clusterResume(a *cli.App) *cobra.Command {
 		func(_ *cobra.Command, _ []string) (*sealanev1.CreateOperationRequest, error) {
 			return operations.Request(&p), nil
 		})
-	c.Flags().BoolVar(&p.Force, "force", false, operations.ForceResumeUsage)
+	c.Flags().BoolVar(&p.Force, "force", false, operations.ForceResumeUsage+
+		"; after a restore, also leave the outbox to a cluster that is still running")
 	return c
 }
 
