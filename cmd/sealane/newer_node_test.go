@@ -30,6 +30,7 @@ func askNewer(n *newernode.Node, in io.Reader, args ...string) (out string, code
 // is left out, because it runs until it is stopped or needs more than a node.
 var sampleArguments = map[string]string{
 	"backup create": "-", "kubernetes roll": "-", "outbox relay": "-", "subscription consume": "-",
+	"outbox move":               "-",
 	"kubernetes sleep":          "-",
 	"cluster recover-access":    "-",
 	"import svix":               "-",

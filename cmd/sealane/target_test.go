@@ -222,10 +222,10 @@ func TestFinalLossNeedsYesInAScript(t *testing.T) {
 	}
 	before := state()
 	eachFlag(func(c *cobra.Command, f *pflag.Flag) {
-		if f.Name != "yes" {
+		name := strings.TrimPrefix(c.CommandPath(), "sealane ")
+		if f.Name != "yes" || name == "outbox move" { // which needs a database; test/outbox tries it
 			return
 		}
-		name := strings.TrimPrefix(c.CommandPath(), "sealane ")
 		args, stdin, _ := strings.Cut(losses[name], "<")
 		_, errOut, code := command(addr, stdin, strings.Fields(name+" --reason r --timeout 1m "+args)...)
 		if code != cli.ExitUsage || !strings.Contains(errOut, "yes is missing") {
