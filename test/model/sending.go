@@ -184,7 +184,7 @@ func (w *World) Arrive(r Request, answer Behaviour) error {
 
 func (w *World) asksInVain(t *Target) bool {
 	holds := t.Has(func(m *Message) bool { return t.policyOf(m).OnUnknown == Hold })
-	return holds && t.Health.Failures >= circuitOpensAt && w.Receivers[t.Host] == Hanging
+	return holds && t.Kind.Webhook() && t.Health.Failures >= circuitOpensAt && w.Receivers[t.Host] == Hanging
 }
 
 // answered applies the answer to a request.

@@ -139,6 +139,8 @@ func (a *absence) explainNotSent() {
 	unchanged := a.version.CreatedAt < a.entry.At.Add(-installLag)
 	refused := (off || !a.entry.SelectedBy(filter)) && !a.Earlier && (a.Known || unchanged)
 	ended := a.Fate.Undelivered > 0
+	// A skip tells that even an event from before the record has waited, unless the filter may have refused it.
+	known := a.Known || a.Skip != nil && a.entry.SelectedBy(a.feed.Filter)
 	switch {
 	case refused && !ended && off && a.entry.SelectedBy(filter):
 		a.is(sealanev1.Fate_SWITCHED_OFF, "The endpoint was switched off. %s", a.remedy())
@@ -146,9 +148,9 @@ func (a *absence) explainNotSent() {
 		a.filteredOut(filter, "was")
 	case a.Earlier && !ended:
 		a.is(sealanev1.Fate_CREATED_LATER, "The subscription begins after this event. %s", a.remedy())
-	case a.Withdrawn && (a.Known || a.entry.Offset > a.feed.Cursor.Position(a.partition)):
+	case a.Withdrawn && (known || a.entry.Offset > a.feed.Cursor.Position(a.partition)):
 		a.is(sealanev1.Fate_WITHDRAWN, withdrawnText)
-	case !a.Known && a.Skip == nil:
+	case !known:
 		a.is(sealanev1.Fate_NOT_KNOWN, "It has no message, and is older than the subscription's record.")
 	case a.Fate.Ended == record.StateDeadLettered:
 		a.is(sealanev1.Fate_FAILED, "It has failed."+removed, a.remedy())

@@ -1,0 +1,11 @@
+# Only a webhook is asked with a harmless request before it gets a message again.
+- add version: {}
+- sign up: {customer: bolt}
+- apply: {customer: bolt, target: workers, kind: group, host: office, on unknown: hold, version: 2}
+- receiver: {host: office, becomes: hanging}
+- publish: {customer: bolt, event: e1, type: price.changed}
+- publish: {customer: bolt, event: e2, type: invoice.paid}
+- publish: {customer: bolt, event: e3, type: invoice.paid}
+- publish: {customer: bolt, event: e4, type: price.changed}
+- publish: {customer: bolt, event: e5, type: invoice.paid}
+- resolve: {customer: bolt, target: workers, verdict: retry}
