@@ -44,6 +44,7 @@ var restTable = []binding{
 	{"GET /v1/messages", "QueryService.ListMessages", "", ""},
 	{"POST /v1/messages/{id}:cancel", "DeliveryService.Cancel", "*", ""},
 	{"POST /v1/messages/{id}:reschedule", "DeliveryService.Reschedule", "*", ""},
+	{"POST /v1/outbox:check", "DeliveryService.CheckOutbox", "*", ""},
 	{"GET /v1/deadLetters", "QueryService.ListDeadLetters", "", ""},
 	{"GET /v1/deadLetters/{message_id}", "QueryService.GetDeadLetter", "", ""},
 	{"GET /v1/deadLetterCounts", "QueryService.CountDeadLetters", "", ""},

@@ -64,18 +64,19 @@ func (p *platformBench) itemsNameTheirNamespace(t *testnode.T) {
 	s.equal("a deleted name", reasonsOf(t, c, eventFor("reused", "old", beforeAll)), []string{"NAMESPACE_DELETED"})
 	t.Pause(time.Second)
 	beforeItsCreation := time.Now()
-	s.equal("a free name", reasonsOf(t, c, eventFor("reused", "new", beforeItsCreation)), []string{"NAMESPACE_NOT_FOUND"})
+	s.equal("a free name", reasonsOf(t, c, eventFor("reused", "late", beforeItsCreation)), []string{"NAMESPACE_NOT_FOUND"})
+	t.Pause(time.Second)
 	s.customer("reused", "")
 
 	now := time.Now()
 	s.equal("one batch", reasonsOf(t, c,
 		eventFor("full", "1", now), eventFor("suspended", "1", now), eventFor("acme", "1", beforeAll),
 		eventFor("nobody", "1", now), eventFor("globex", "2", now), eventFor("reused", "old", beforeAll),
-		eventFor("reused", "new", beforeItsCreation), eventFor("acme", "3", now), eventFor("a/b", "1", now),
-		eventFor("", "of an unset variable", now),
+		eventFor("reused", "late", beforeItsCreation), eventFor("reused", "new", now), eventFor("acme", "3", now),
+		eventFor("a/b", "1", now), eventFor("", "of an unset variable", now),
 	), []string{
-		"QUOTA_EXCEEDED", "NAMESPACE_NOT_FOUND", "ok", "NAMESPACE_NOT_FOUND", "ok", "NAMESPACE_DELETED", "ok", "ok",
-		"INVALID_REQUEST", "INVALID_REQUEST",
+		"QUOTA_EXCEEDED", "NAMESPACE_NOT_FOUND", "ok", "NAMESPACE_NOT_FOUND", "ok", "NAMESPACE_DELETED", "NAMESPACE_NOT_FOUND",
+		"ok", "ok", "INVALID_REQUEST", "INVALID_REQUEST",
 	})
 
 	tenant := p.dial(t, s.tenantKey("acme"))

@@ -400,11 +400,11 @@ const file_sealane_v1_outbox_calls_proto_rawDesc = "" +
 	"\x05rooms\x18\x06 \x03(\v2\x16.sealane.v1.OutboxRoomR\x05rooms\x12\x1e\n" +
 	"\n" +
 	"recognized\x18\a \x01(\bR\n" +
-	"recognized\"R\n" +
+	"recognized\"X\n" +
 	"\n" +
 	"OutboxRoom\x12\x1a\n" +
-	"\bmessages\x18\x01 \x01(\rR\bmessages\x12(\n" +
-	"\x05error\x18\x02 \x01(\v2\x12.google.rpc.StatusR\x05errorB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
+	"\bmessages\x18\x01 \x01(\rR\bmessages\x12.\n" +
+	"\x05error\x18\x02 \x01(\v2\x12.google.rpc.StatusB\x04\x98\xa7&\x01R\x05errorB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
 
 var (
 	file_sealane_v1_outbox_calls_proto_rawDescOnce sync.Once
