@@ -45,11 +45,12 @@ type packer struct {
 
 // add packs the runs of a queue, and returns the number of their rows.
 func (p *packer) add(q *queue, runs []run) (rows int) {
+	kind := batchKind{toStream: q.target("").Stream != "", changes: q.name == ""}
+	if q.apart(p.now) {
+		kind.apart = q
+	}
 	for _, r := range runs {
-		kind := batchKind{tried: r[0].Tried, toStream: q.target("").Stream != "", changes: q.name == ""}
-		if q.apart(p.now) {
-			kind.apart = q
-		}
+		kind.tried = r[0].Tried
 		var ids []string
 		var bytes int64
 		for _, c := range r {

@@ -46,11 +46,14 @@ func (r *Relay) change(ctx context.Context, f form, changes []*row) {
 			refusal, err := r.carryOut(ctx, f, c)
 			switch {
 			case err != nil:
-				c.result, c.detail = failed, describe(err)
+				c.result = failed
+				c.detail = describe(err)
 			case refusal != "":
-				c.result, c.detail = refused, refusal
+				c.result = refused
+				c.detail = refusal
 			default:
-				c.result, c.detail = published, c.OrderingKey
+				c.result = published
+				c.detail = c.OrderingKey
 			}
 			return nil
 		})

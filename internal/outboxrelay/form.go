@@ -141,7 +141,8 @@ func (r *Relay) survey(ctx context.Context, self identity) (form, error) {
 			return f, err
 		}
 	}
-	if f.admitted = f.refusal == ""; f.admitted {
+	f.admitted = f.refusal == ""
+	if f.admitted {
 		f.contested, err = r.db.enlist(ctx, f)
 	}
 	f.contested = f.contested || last.contested

@@ -110,7 +110,8 @@ func (r *Relay) Run(ctx context.Context) {
 	stop := func() {}
 	for ; ctx.Err() == nil; wait.Idle(ctx, nil, surveyInterval) {
 		f, err := r.survey(ctx, self)
-		if r.surveyFailed.Store(err != nil); r.databaseFailed(ctx, err) {
+		r.surveyFailed.Store(err != nil)
+		if r.databaseFailed(ctx, err) {
 			continue
 		}
 		switch last := r.lastForm.Swap(&f); {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"maps"
 	"math/rand/v2"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -174,9 +173,13 @@ func (s *scheduler) scan(ctx context.Context, share share, queues []*queue) (bus
 		return false, err
 	}
 	p := packer{form: s.form, now: now, open: map[batchKind]*batch{}}
+	hasKeys := map[*queue]bool{}
+	for i, q := range scanned {
+		hasKeys[q] = len(keyedRuns[i]) > 0
+	}
 	for i, q := range queues {
 		most := q.room
-		if k := slices.Index(scanned, q); k >= 0 && len(keyedRuns[k]) > 0 {
+		if hasKeys[q] {
 			most = (most + rand.IntN(2)) / 2 // rows with and without a key share even a room of one
 		}
 		taken, _ := q.take(unkeyedRuns[i], most, now)
