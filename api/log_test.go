@@ -80,6 +80,7 @@ func TestLogCommandNumbers(t *testing.T) {
 			"update_namespace": 28, "clear_namespace": 29, "set_clock_back": 32, "choose_key": 33, "reencrypt": 34,
 			"invite": 35, "redeem": 36, "set_platform": 37, "forget_changes": 38,
 			"revoke_file_key": 39, "withdraw_invitation": 40, "found_shards": 41, "reach_pauses": 42, "age_graces": 43,
+			"settle_changes": 44, "repeat_change": 45, "forget_undone": 46,
 		}},
 	} {
 		kinds := c.of.Oneofs().ByName("kind")

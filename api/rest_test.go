@@ -55,6 +55,7 @@ var restTable = []binding{
 	{"POST /v1/operations", "ControlService.CreateOperation", "*", "operation"},
 	{"GET /v1/operations/{id}", "ControlService.GetOperation", "", "operation"},
 	{"GET /v1/operations", "ControlService.ListOperations", "", ""},
+	{"GET /v1/cluster/undone-changes", "ControlService.ListUndoneChanges", "", ""},
 	{"GET /v1/lanes", "QueryService.ListLanes", "", ""},
 	{"GET /v1/caller", "QueryService.GetCaller", "", ""},
 	{"GET /v1/overview", "QueryService.GetOverview", "", ""},

@@ -15,6 +15,7 @@ const (
 	ReasonBackupRunning            = "BACKUP_RUNNING"
 	ReasonCancellationRunning      = "CANCELLATION_RUNNING"
 	ReasonCancelled                = "CANCELLED"
+	ReasonChangesUndone            = "CHANGES_UNDONE"
 	ReasonClusterKeyRequired       = "CLUSTER_KEY_REQUIRED"
 	ReasonClusterNotFounded        = "CLUSTER_NOT_FOUNDED"
 	ReasonClusterNotPaused         = "CLUSTER_NOT_PAUSED"

@@ -22,6 +22,7 @@ type writeRequest interface {
 	proto.Message
 	GetPayload() []byte
 	GetIdempotencyKey() string
+	GetLostId() string
 	GetNamespace() string
 	GetOrderingKey() string
 	GetContentType() string
@@ -107,6 +108,7 @@ func unsendable(req writeRequest) (refusal *Error) {
 	text("content_type", req.GetContentType())
 	text("event_type", req.GetEventType())
 	text("idempotency_key", req.GetIdempotencyKey())
+	text("lost_id", req.GetLostId())
 	text("namespace", req.GetNamespace())
 	text("ordering_key", req.GetOrderingKey())
 	text("traceparent", req.GetTraceparent())

@@ -67,6 +67,8 @@ const (
 
 	CancelSweep  Kind = 39
 	RecoverSweep Kind = 40
+
+	RepeatChanges Kind = 41 // makes the changes again that a restore has undone
 )
 
 // scope is what a kind of operation works on.
@@ -127,6 +129,7 @@ var kinds = [...]traits{
 	ResetClock:         {name: "reset_clock", scope: onCluster, rule: rules.ClockReset},
 	RotateKeys:         {name: "rotate_keys", scope: onCluster, rule: rules.KeyRotation},
 	CancelOperation:    {name: "cancel_operation", scope: onCluster},
+	RepeatChanges:      {name: "repeat_changes", scope: onCluster, rule: rules.UndoneChanges},
 
 	ApplyEndpointDefaults: {
 		name: "apply_endpoint_defaults", scope: onCluster, rule: rules.PlatformDefinition, flags: quick,

@@ -205,12 +205,14 @@ BEGIN
         ADD CONSTRAINT trigger_sealane_outbox_versions_is_enabled CHECK (
           versions IS NULL OR next_try_at > '2900-01-01 00:00Z') NOT VALID;
       -- A row that cancels or reschedules another is a change. due_at replaces deliver_at for the retention of a
-      -- published row, which must stay as it was sent.
+      -- published row, which must stay as it was sent. lost_id is the ID of a row that a restore of Sealane has lost.
+      -- Earlier relays would leave that out, so it hides the row from them as versions does.
       ALTER TABLE sealane_outbox
         ADD COLUMN cancels uuid,
         ADD COLUMN reschedules uuid,
         ADD COLUMN due_at timestamptz,
         ADD COLUMN published_event_id text,
+        ADD COLUMN lost_id text,
         DROP CONSTRAINT IF EXISTS either_stream_or_destination,
         ADD CONSTRAINT either_stream_or_destination CHECK (
           num_nonnulls(stream, destination, cancels, reschedules) = 1) NOT VALID;
@@ -273,7 +275,7 @@ BEGIN
         TG_OP = 'INSERT' AND NEW.created_at < now() OR current_setting('session_replication_role') = 'replica';
     BEGIN
       NEW.versions := nullif(NEW.versions, '{}');
-      IF NEW.versions IS NOT NULL AND NEW.next_try_at < '2900-01-01 00:00Z' THEN
+      IF num_nonnulls(NEW.versions, NEW.lost_id) > 0 AND NEW.next_try_at < '2900-01-01 00:00Z' THEN
         NEW.next_try_at := greatest(NEW.next_try_at, 'epoch') + interval '8766000h';
       END IF;
       IF NEW.versions IS NOT DISTINCT FROM OLD.versions THEN
@@ -302,7 +304,7 @@ BEGIN
     END $versions$;
     DROP TRIGGER IF EXISTS sealane_outbox_versions ON sealane_outbox;
     CREATE TRIGGER sealane_outbox_versions BEFORE INSERT OR UPDATE OF versions, next_try_at ON sealane_outbox
-      FOR EACH ROW WHEN (NEW.versions IS NOT NULL) EXECUTE FUNCTION sealane_outbox_versions();
+      FOR EACH ROW WHEN (NEW.versions IS NOT NULL OR NEW.lost_id IS NOT NULL) EXECUTE FUNCTION sealane_outbox_versions();
     ALTER TABLE sealane_outbox ENABLE ALWAYS TRIGGER sealane_outbox_versions;
 
     -- No relay of any release can claim a row while a change of it waits. The row is put off, so that it does not stay
@@ -427,7 +429,9 @@ BEGIN
       ADD COLUMN IF NOT EXISTS place text NOT NULL DEFAULT '',
       ADD COLUMN IF NOT EXISTS challenged_at timestamptz,
       ADD COLUMN IF NOT EXISTS challenger text,
-      ADD COLUMN IF NOT EXISTS rivals text[] NOT NULL DEFAULT '{}';
+      ADD COLUMN IF NOT EXISTS rivals text[] NOT NULL DEFAULT '{}',
+      ADD COLUMN IF NOT EXISTS lost_from timestamptz,
+      ADD COLUMN IF NOT EXISTS lost_until timestamptz;
     DROP POLICY IF EXISTS like_the_outbox ON sealane_outbox_relays;
     -- The view and the trigger give each role the rights that it has on the outbox, so a relay needs no further grant.
     -- The view looks the outbox up each time, because a dependency would keep that from being dropped.
@@ -438,7 +442,7 @@ BEGIN
         AND has_any_column_privilege(outbox.oid, 'SELECT'));
     REVOKE ALL ON sealane_outbox_state FROM PUBLIC;
     GRANT SELECT, INSERT (namespace, seen_at),
-      UPDATE (seen_at, cluster, founded_as, in_memory, place, challenged_at, challenger, rivals)
+      UPDATE (seen_at, cluster, founded_as, in_memory, place, challenged_at, challenger, rivals, lost_from, lost_until)
     ON sealane_outbox_state TO PUBLIC;
     CREATE OR REPLACE FUNCTION sealane_outbox_guard() RETURNS trigger LANGUAGE plpgsql
     SET search_path = pg_catalog, pg_temp AS $guard$

@@ -40,6 +40,7 @@ import (
 	"github.com/sealane/sealane/internal/service/portal"
 	"github.com/sealane/sealane/internal/service/preview"
 	"github.com/sealane/sealane/internal/service/queryapi"
+	"github.com/sealane/sealane/internal/service/repeat"
 	"github.com/sealane/sealane/internal/service/signin"
 	"github.com/sealane/sealane/internal/service/streams"
 	"github.com/sealane/sealane/shard/command"
@@ -162,6 +163,19 @@ func (n *Node) startServices() *frontend.Services {
 	consumers := consume.New(n.proc, n.groups, n.definitions, n.reader, n.refusing)
 	platform := platformapi.New(n.groups, n.definitions, n.reader, n.upgrader, destination)
 	n.controller.Runner.Add(controlops.ApplyEndpointDefaults, runner.Kind{Step: platform.Rollout, Serial: true})
+	undone := &repeat.Service{
+		Groups:        n.groups,
+		Definitions:   n.definitions,
+		Installer:     n.installer,
+		Upgrader:      n.upgrader,
+		Operations:    control,
+		Poke:          n.controller.Poke,
+		Destinations:  destination,
+		Streams:       logs,
+		Subscriptions: subscriptions,
+	}
+	n.controller.Runner.Add(controlops.RepeatChanges, runner.Kind{Step: undone.Step, Serial: true})
+	n.proc.Background.Go(func() { undone.Run(n.proc.Running) })
 	s := &frontend.Services{
 		Platform:     platform,
 		Delivery:     n.ingest,

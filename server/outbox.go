@@ -78,8 +78,8 @@ func inNamespace[Q, A any](call func(context.Context, Q) (A, error)) func(contex
 	}
 }
 
-// outboxOwner returns the ID of the cluster whose relays are running on the node's outbox, or "". A database that cannot
-// tell is no reason to wait, because the relay asks again before it takes the table.
+// outboxOwner returns the ID of the cluster whose relays are running on the node's outbox, or "". A database that
+// cannot tell is no reason to wait, because the relay asks again before it takes the table.
 func (n *Node) outboxOwner(ctx context.Context) string {
 	if n.cfg.OutboxDatabase == "" {
 		return ""

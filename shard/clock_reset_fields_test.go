@@ -49,17 +49,21 @@ var storedTimes = map[string][]string{
 	"a period in the future becomes the present one": {
 		"OpenHour: Start Oldest", "OpenDay: Start", "Calendar: HoursFrom UsageFrom Days",
 	},
-	"it is ignored while it lies too far ahead": {"Cursor: NextLease", "graceClock: At"},
+	"it is ignored while it lies too far ahead": {"Cursor: NextLease", "graceClock: At", "Restored: ResumedAt"},
 	"it only tells what happened": {
 		"Message: AcceptedAt PayloadRemovedAt ErasedAt", "Generation: CreatedAt RepinnedAt", "Attempt: AdmittedAt NextAt",
 		"Resolution: At", "Evidence: At", "Export: BeganAt", "LateExport: At", "Tombstone: At", "LaneRecord: CreatedAt",
 		"Notification: Since", "ageListing: Since", "StreamEntry: ErasedAt", "Version: CreatedAt FirstAt",
-		"Namespace: CreatedAt DeletedAt", "Cluster: FoundedAt UpgradedAt", "Restored: Began RestoredAt ResumedAt",
+		"Namespace: CreatedAt DeletedAt", "Cluster: FoundedAt UpgradedAt", "Restored: Began RestoredAt",
 		"Operation: UpdatedAt",
 		"Node: RegisteredAt RemovedAt", "Audit: At", "Platform: CreatedAt", "Change: At", "Seed: At",
 		"Message: DeliveredAt", "OfEvent: OriginalAt", "StreamEntry: OriginalAt",
 	},
+	"it is compared only with the times of a former cluster, or shown": {
+		"Undone: Since", "UndoneChange: At", "Mark: After Before DueAfter DeliverAt ExpireAt",
+	},
 	"it is not stored": {
+		"LostItem: CreatedAt DeliverAt ExpireAt",
 		"ReportHealth: At Since", "EntryFilter: After Before", "Setback: Next", "Entry: Stamp", "RestoreCluster: Began",
 		"SetClockBack: To", "Publication: At",
 	},

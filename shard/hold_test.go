@@ -81,6 +81,27 @@ func TestDefaultLifetimeLeavesOutHolds(t *testing.T) {
 	}
 }
 
+// The leader of a cluster that was down finds that both the lifetime and expire_at have passed.
+func TestFirstDeadlineIsReasonOfLateExpiry(t *testing.T) {
+	const (
+		begin = "raise; install d ns=c;"
+		off   = "install d ns=c off;"
+		on    = "install d ns=c;"
+	)
+	for text, want := range map[string]record.TerminalReason{
+		begin + "submit m ns=c expire=144h;":                             record.ReasonLifetime,
+		begin + "submit m ns=c expire=144h;" + off:                       record.ReasonExpireAt,
+		begin + "submit m ns=c expire=744h;" + off:                       record.ReasonLifetime,
+		begin + "submit m ns=c expire=80h;" + off + "wait for=10h;" + on: record.ReasonExpireAt,
+		begin + "submit m ns=c expire=90h;" + off + "wait for=10h;" + on: record.ReasonLifetime,
+		"raise to=14; install d ns=c; submit m ns=c expire=144h;" + off:  record.ReasonLifetime,
+	} {
+		if _, why := expiryOf(t, story(t, text+"wait for=768h"), "m"); why != want {
+			t.Errorf("%s: expires for %s, want %s", text, why, want)
+		}
+	}
+}
+
 // A leader may not have moved the stored deadline yet, so every command must give the credit by itself.
 func TestCommandsCreditHolds(t *testing.T) {
 	const (

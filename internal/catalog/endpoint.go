@@ -170,6 +170,12 @@ func (c *ApplyDestination) checkEndpoint(r Reader) (verdict, err error) {
 	return verdict, err
 }
 
+// AdoptsDefaults reports whether the command gives an endpoint other defaults than it had in before.
+func (c *ApplyDestination) AdoptsDefaults(before *ApplyDestination) bool {
+	wasEndpoint := before.Spec.Profile == ProfileCustomer && c.Spec.Profile == ProfileCustomer
+	return wasEndpoint && !bytes.Equal(before.Spec.Defaults, c.Spec.Defaults)
+}
+
 // include merges the result of a command on an endpoint's subscription into the endpoint's result r. A refusal replaces
 // r.
 func (r *Result) include(one *Result) {

@@ -170,6 +170,8 @@ type meta struct {
 	index uint64
 	// version selects the rules of the command being applied. It is stored as Cluster.ApplyVersion.
 	version rules.Version
+	// repeating says that the command being applied repeats an undone change. It is not stored.
+	repeating bool
 }
 
 // The first byte of every state key says what kind of record the key holds. The numbers are part of the stored format
@@ -255,7 +257,7 @@ func applyDestination(st State, m *meta, c *ApplyDestination) (Result, error) {
 		return Result{}, err
 	}
 	if ok && !last.Deleted && !gone {
-		same, err := sameDefinition(last.Spec, c.Spec)
+		same, err := SameDefinition(last.Spec, c.Spec)
 		if err != nil {
 			return Result{}, err
 		}
@@ -356,7 +358,8 @@ func deleteDestination(st State, m *meta, c *DeleteDestination, force bool, oper
 	return Result{Version: next, Changed: true}, saveVersion(st, m, &last, next)
 }
 
-func sameDefinition(a, b Destination) (bool, error) {
+// SameDefinition reports whether two definitions are stored as the same bytes.
+func SameDefinition(a, b Destination) (bool, error) {
 	x, err := encode(a)
 	if err != nil {
 		return false, err
@@ -393,7 +396,8 @@ func saveVersion(st State, m *meta, last *Version, v Version) error {
 // bytes.
 type storedValue interface {
 	meta | *meta | Cluster | Version | Namespace | APIKey | Node | Placement | *Operation | Named |
-		Invitations | KeyRotation | Platform | Change | Audit | namespaceShards | Pause
+		Invitations | KeyRotation | Platform | Change | Audit | namespaceShards | Pause |
+		Undone | *UndoneChange | Mark
 }
 
 func put[V storedValue](st State, key []byte, v V) error {

@@ -125,6 +125,8 @@ type OperationParams struct {
 	DryRunIndex uint64 `json:"dry_run_index,omitempty"`
 	// Force lets apply_endpoint_defaults shorten the retention of stored dead letters. It needs apply version 14.
 	Force bool `json:"force,omitempty"`
+	// LeaveOut has the numbers of the changes that repeat_changes leaves out, such as 3,7-9.
+	LeaveOut string `json:"leave_out,omitempty"`
 }
 
 // OperationTarget is an operation's progress in one Raft group. The set of groups is fixed when the operation is

@@ -119,13 +119,13 @@ func forgetPause(st State, m *meta, namespace string) error {
 }
 
 // changesPause reports whether the operation that is being registered changes a Pause. While the cluster is paused
-// after a restore, a resume_cluster lifts only that pause, which is not a Pause record.
+// after a restore, a resume_cluster lifts only that pause, which is not a Pause record, unless it is a repeated one.
 func (c *RegisterOperation) changesPause(r Reader, m *meta) (bool, error) {
 	if c.Kind != controlops.ResumeCluster || !m.version.Has(rules.Pauses) {
 		return c.Kind.Pauses(), nil
 	}
 	cluster, _, err := GetCluster(r)
-	return !cluster.AwaitsResume, err
+	return !cluster.AwaitsResume || m.repeating, err
 }
 
 // pauseLimit returns how many pause operations may be open, when one on a namespace or on the cluster is registered.

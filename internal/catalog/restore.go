@@ -34,6 +34,8 @@ type RestoreCluster struct {
 	Round string
 	// LaterChanges becomes Restored.LaterChanges.
 	LaterChanges string
+	// Undone describes the changes that the restore has stored.
+	Undone Undone
 }
 
 // Restored records one restore from a backup in the history of a cluster.
@@ -82,6 +84,14 @@ func (c *Cluster) Lost(group uint32, index uint64) *Restored {
 		}
 	}
 	return nil
+}
+
+// ResumedAt returns when the cluster was resumed after its last restore, or 0.
+func (c *Cluster) ResumedAt() policy.Time {
+	if len(c.Restores) == 0 {
+		return 0
+	}
+	return c.Restores[len(c.Restores)-1].ResumedAt
 }
 
 // RestoredFrom returns the restore whose backup came from the cluster with this incarnation, or nil if there was no
@@ -160,7 +170,7 @@ func Restore(st State, e *Entry, c *RestoreCluster) error {
 	if err := saveFounders(st, &m, next, []Node{c.Founder}); err != nil {
 		return err
 	}
-	if err := put(st, []byte{keyCluster}, next); err != nil {
+	if err := errors.Join(put(st, []byte{keyCluster}, next), put(st, []byte{keyUndone}, c.Undone)); err != nil {
 		return err
 	}
 	return put(st, []byte{keyMeta}, m)
@@ -176,8 +186,8 @@ func clearRange(st State, lower, upper []byte) error {
 	return deleteKeys(st, keys...)
 }
 
-// endOperations adapts the stored operations to a restore. It cancels the open operations: the old cluster may have
-// continued them, so repeating one must be a deliberate choice. The effect of an operation that ended during the backup
+// endOperations adapts the stored operations to a restore. It cancels the open operations, which the restore keeps
+// as undone changes. The effect of an operation that ended during the backup
 // may be missing from shards that were copied earlier, so such an operation is marked as outstanding.
 func endOperations(st State, m *meta, c *RestoreCluster) error {
 	all, err := Operations(st, 0, int(m.Operations))
@@ -227,6 +237,18 @@ func endOperations(st State, m *meta, c *RestoreCluster) error {
 		}
 	}
 	return nil
+}
+
+// Interrupted returns the operations on lanes and messages whose effect may be incomplete in a backup, oldest first.
+// last holds each group's last index in the backup.
+func Interrupted(r Reader, last []uint64) ([]Operation, error) {
+	all, err := Operations(r, 0, unlimited)
+	slices.Reverse(all)
+	return slices.DeleteFunc(all, func(o Operation) bool {
+		hasWork := o.Work != nil && !o.DeletesNamespace() || o.Kind.Sweeps()
+		succeeded := o.State == OperationCompleted || o.State == OperationOutstanding
+		return !hasWork || o.Stopping || o.State.Done() && (!succeeded || len(o.shardsPastBackup(last)) == 0)
+	}), err
 }
 
 // reopenDeletion reserves the name of a deleted namespace again, and has the shards repeat the deletion. It fails with

@@ -21,6 +21,7 @@ import (
 var storedTypes = []any{
 	meta{}, Cluster{}, Version{}, Namespace{}, APIKey{}, Node{}, Placement{}, Operation{}, Named{}, KeyRotation{}, Invitations{},
 	stream.Stream{}, stream.Subscription{}, Platform{}, Change{}, Audit{}, namespaceShards{}, Pause{},
+	Undone{}, UndoneChange{}, Mark{},
 }
 
 // awkward has every class of character that JSON encoders write differently.

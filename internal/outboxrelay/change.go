@@ -11,6 +11,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/internal/catalog"
 )
 
 // A change is a row that cancels or reschedules another, its subject. The table gives every change the empty target and
@@ -34,6 +35,7 @@ type subject struct {
 	LastError   string
 	Tries       int
 	Tried       bool // Sealane may have accepted it
+	Lost        bool // it was put back after a restore, and Sealane may have it all the same
 	ExpireAt    *time.Time
 }
 
@@ -65,13 +67,13 @@ func (r *Relay) change(ctx context.Context, f form, changes []*row) {
 func (r *Relay) carryOut(ctx context.Context, f form, c *row) (refusal string, err error) {
 	found, err := query[subject](ctx, r.db, `
 SELECT coalesce(namespace, $2), coalesce(published_id, ''), published_at IS NOT NULL AND parked_at IS NULL,
-  coalesce(last_error, ''), tries, first_tried_at IS NOT NULL, expire_at
+  coalesce(last_error, ''), tries, first_tried_at IS NOT NULL, lost_id IS NOT NULL, expire_at
 FROM sealane_outbox WHERE id = $1 AND `+noChange, c.OrderingKey, f.Recorded)
 	if len(found) == 0 {
 		return "the table has no event or message with this ID", err
 	}
 	s := &found[0]
-	if s.Tried && !s.Ended {
+	if (s.Tried || s.Lost) && !s.Ended {
 		if s.PublishedID, err = r.probe(ctx, f, c, s); err != nil {
 			return "", err
 		}
@@ -88,7 +90,7 @@ FROM sealane_outbox WHERE id = $1 AND `+noChange, c.OrderingKey, f.Recorded)
 		return "too late: the row has ended as " + s.LastError, nil
 	case c.Cancels:
 		return "", r.db.changeSubject(ctx, c, s, `
-published_at = now(), due_at = now(), parked_at = NULL, last_error = 'cancelled: by the row ' || c.id`)
+published_at = now(), due_at = now(), parked_at = NULL, lost_id = NULL, last_error = 'cancelled: by the row ' || c.id`)
 	case s.ExpireAt != nil && c.DeliverAt != nil && !s.ExpireAt.After(*c.DeliverAt):
 		return "deliver_at must be earlier than the expire_at of the row", nil
 	}
@@ -123,7 +125,7 @@ func (r *Relay) probe(ctx context.Context, f form, c *row, s *subject) (publishe
 		return tried.detail, r.db.settle(ctx, f, rows)
 	case len(unknown) == 0 && (tried.result == failed || tried.result == absent):
 		return "", fmt.Errorf("an earlier try of the row %s may have been accepted: %s", tried.ID, tried.detail)
-	case c.SinceFirstTry < lastTryEnded:
+	case s.Tried && c.SinceFirstTry < lastTryEnded:
 		return "", fmt.Errorf("a try of the row %s may still be under way", tried.ID)
 	}
 	return "", nil
@@ -142,7 +144,10 @@ func (r *Relay) changePublished(ctx context.Context, f form, c *row, s *subject)
 		})
 	} else {
 		err = r.cluster.Reschedule(calling, s.Namespace, &sealanev1.RescheduleRequest{
-			Id: s.PublishedID, RequestId: c.ID, DeliverAt: timestamp(c.DeliverAt), ExpireAt: timestamp(c.ExpireAt),
+			Id:        s.PublishedID,
+			RequestId: catalog.OutboxRequest + c.ID,
+			DeliverAt: timestamp(c.DeliverAt),
+			ExpireAt:  timestamp(c.ExpireAt),
 		})
 	}
 	e, _ := client.AsError(err)

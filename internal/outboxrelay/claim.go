@@ -27,7 +27,7 @@ const (
 	expired   result = "expired"
 	dropped   result = "dropped"   // the namespace was deleted after the row was inserted
 	late      result = "late"      // it was deleted before that; the row is also parked
-	cancelled result = "cancelled" // by a change
+	cancelled result = "cancelled" // by a change, or by what a restored cluster has repeated
 	refused   result = "refused"   // the row is a change that cannot be carried out
 )
 
@@ -52,6 +52,7 @@ type row struct {
 	Named                    bool    // the row itself has the namespace
 	Versions                 map[string][]byte
 	Cancels                  bool
+	LostID                   *string // nil unless a restore may have lost the row
 
 	unreadable string // why the content could not be decoded
 	postponed  bool   // the content was not read, for lack of time
@@ -77,7 +78,8 @@ func (d *Database) claim(ctx context.Context, b *batch, timeout time.Duration) (
 	allowed := `true`
 	if b.form.Current {
 		// The table may have changed hands since the last survey.
-		allowed = `NOT EXISTS (SELECT FROM sealane_outbox_state WHERE cluster NOT IN ('', $3) AND place = ` + place + `)`
+		allowed = `NOT EXISTS (
+  SELECT FROM sealane_outbox_state WHERE cluster NOT IN ('', $3) AND place = ` + place + `)`
 		args = append(args, b.form.self.ClusterId)
 		// The trigger that holds changed rows back would double the cost of a claim, so it is told when there are none.
 		allowed += ` AND (SELECT set_config('sealane.changes_wait',
@@ -159,7 +161,8 @@ WHERE o.id = r.id AND o.tries = r.tries AND published_at IS NULL RETURNING n - 1
 }
 
 // settle stores the results of claimed rows. A row that was not sent gets its try back. If another relay has claimed a
-// row meanwhile, which shows in its column tries, only the result "published" is still stored.
+// row meanwhile, which shows in its column tries, only the result "published" is still stored. That is
+// void if the row was put back meanwhile, because it comes from the cluster that was lost.
 //
 // A row that has ended gets a published_at and no published_id, so that relays of every release pass over it. A row
 // that cannot have been accepted keeps no first_tried_at, so that a long wait does not make it a possible duplicate.
@@ -168,10 +171,12 @@ func (d *Database) settle(ctx context.Context, f form, rows []row) error {
 	ids, results, details := make([]string, n), make([]string, n), make([]string, n)
 	tries, backoffs := make([]int, n), make([]time.Duration, n)
 	untried, ended, eventIDs := make([]bool, n), make([]bool, n), make([]string, n)
+	lostIDs := make([]*string, n)
 	for i, r := range rows {
 		untried[i] = r.fresh && (r.result == unsent || r.notAccepted)
 		ended[i] = r.result.ends()
 		eventIDs[i] = r.eventID
+		lostIDs[i] = r.LostID
 		ids[i] = r.ID
 		results[i] = string(r.result)
 		details[i] = strings.Map(storable, r.detail)
@@ -184,6 +189,7 @@ func (d *Database) settle(ctx context.Context, f form, rows []row) error {
 	_, err := d.exec(ctx, `
 UPDATE sealane_outbox o SET `+since(f.Current, `
   published_event_id = nullif(r.event_id, ''),
+  lost_id        = coalesce(r.lost_id, o.lost_id),
   due_at         = CASE WHEN ended AND result <> 'published' THEN now() END,`, ``)+`
   published_at   = CASE WHEN ended THEN now() END,
   published_id   = CASE result WHEN 'published' THEN detail END,
@@ -193,10 +199,11 @@ UPDATE sealane_outbox o SET `+since(f.Current, `
                         WHEN result IN ('failed', 'absent') THEN now() + backoff ELSE now() END,
   tries          = CASE result WHEN 'unsent' THEN o.tries - 1 ELSE o.tries END,
   first_tried_at = CASE WHEN untried THEN NULL ELSE first_tried_at END
-FROM unnest($1::uuid[], $2::text[], $3::text[], $4::int[], $5::interval[], $6::bool[], $7::bool[], $8::text[])
-  r(id, result, detail, tries, backoff, untried, ended, event_id)
-WHERE o.id = r.id AND (o.tries = r.tries OR result = 'published') AND published_at IS NULL`, ids, results, details,
-		tries, backoffs, untried, ended, eventIDs)
+FROM unnest($1::uuid[], $2::text[], $3::text[], $4::int[], $5::interval[], $6::bool[], $7::bool[], $8::text[],
+  $9::text[]) r(id, result, detail, tries, backoff, untried, ended, event_id, lost_id)
+WHERE o.id = r.id AND published_at IS NULL AND CASE result
+  WHEN 'published' THEN `+since(f.Current, `(o.lost_id IS NULL) = (r.lost_id IS NULL)`, `true`)+`
+  ELSE o.tries = r.tries END`, ids, results, details, tries, backoffs, untried, ended, eventIDs, lostIDs)
 	return err
 }
 

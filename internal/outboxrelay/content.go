@@ -76,8 +76,9 @@ func (d *Database) readContent(ctx context.Context, f form, claims []claimID) ([
 	rows, err := query[row](ctx, d, `
 SELECT id, coalesce(stream, ''), coalesce(destination, ''), payload, content_type, ordering_key, attributes, headers,
   traceparent, tracestate, event_type, origin_stream, deliver_at, expire_at, tries, possible_duplicate,
-  now() - first_tried_at, created_at, now() - created_at, coalesce(`+namespace+`, nullif($3, '')),
-  `+namespace+` IS NOT NULL, `+since(f.Current, `versions, cancels IS NOT NULL`, `NULL::jsonb, false`)+`
+  now() - coalesce(first_tried_at, now()), created_at, now() - created_at,
+  coalesce(`+namespace+`, nullif($3, '')), `+namespace+` IS NOT NULL,
+  `+since(f.Current, `versions, cancels IS NOT NULL, lost_id`, `NULL::jsonb, false, NULL::text`)+`
 FROM unnest($1::uuid[], $2::int[]) r(id, tries) JOIN sealane_outbox USING (id, tries)`, ids, tries, f.Recorded)
 	// Sealane compares created_at with the time of a deletion. If the database's clock is off, the row's age
 	// corrects that time.

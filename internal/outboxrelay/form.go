@@ -47,7 +47,8 @@ type form struct {
 	refusal  string
 }
 
-const outdated = "the table is of an earlier release, so any cluster can take its rows; `sealane outbox init` upgrades it"
+const outdated = "the table is of an earlier release, so any cluster can take its rows; " +
+	"`sealane outbox init` upgrades it"
 
 // since returns an SQL expression that needs something new, or else its substitute.
 func since(has bool, expression, otherwise string) string {
@@ -92,7 +93,8 @@ func (d *Database) enlist(ctx context.Context, f form) (contested bool, err erro
 	// A namespace stays listed after its relays have stopped. Otherwise a relay would take the rows that were meant for
 	// another while that one restarts.
 	var listed []string
-	relays, err := query[struct{ Namespace string }](ctx, d, `SELECT namespace FROM `+f.list()+` WHERE isfinite(seen_at)`)
+	relays, err := query[struct{ Namespace string }](ctx, d,
+		`SELECT namespace FROM `+f.list()+` WHERE isfinite(seen_at)`)
 	for _, r := range relays {
 		listed = append(listed, r.Namespace)
 	}
@@ -189,9 +191,9 @@ WHERE namespace = ANY ($1) AND seen_at < now() - interval '10 seconds'`, f.relay
 	return err
 }
 
-// unserved returns the condition for a row whose namespace has never had a relay, or has had none for a minute of the row's
-// life. The minute allows for a restart. $1 is the recorded namespace. PostgreSQL evaluates the first part only once,
-// and so reads no row while a relay of all namespaces is running.
+// unserved returns the condition for a row whose namespace has never had a relay, or has had none for a minute of the
+// row's life. The minute allows for a restart. $1 is the recorded namespace. PostgreSQL evaluates the first part only
+// once, and so reads no row while a relay of all namespaces is running.
 func (f form) unserved() string {
 	return `
 NOT EXISTS (SELECT FROM ` + f.list() + ` r WHERE r.namespace = '*' AND seen_at > now() - interval '1 minute')

@@ -142,11 +142,12 @@ FROM sealane_outbox WHERE published_at IS NOT NULL AND published_id IS NULL`)
 	return s, err
 }
 
-// failures lists up to limit unpublished rows whose last try failed. Parked rows come first and refused changes last, and
-// between them the targets take turns. key is the SQL expression for a row's ordering key.
+// failures lists up to limit unpublished rows whose last try failed. Parked rows come first and refused changes last,
+// and between them the targets take turns. key is the SQL expression for a row's ordering key.
 func (d *Database) failures(ctx context.Context, f form, key string, limit int) ([]Failure, error) {
 	return query[Failure](ctx, d, `
-SELECT id, coalesce(`+f.namespaceColumn()+`, ''), coalesce('stream/' || stream, 'destination/' || destination, 'change'),
+SELECT id, coalesce(`+f.namespaceColumn()+`, ''),
+  coalesce('stream/' || stream, 'destination/' || destination, 'change'),
   `+key+`, parked_at IS NOT NULL, tries, last_error
 FROM (
   SELECT * FROM sealane_outbox WHERE `+keyed+` AND parked_at IS NULL
@@ -206,8 +207,8 @@ WHERE id = ANY (ARRAY(
 	}
 }
 
-// cleanUp deletes the rows that were both published and due longer ago than the retention. Until then, a change can name
-// them.
+// cleanUp deletes the rows that were both published and due longer ago than the retention. Until then, a change can
+// name them.
 func (d *Database) cleanUp(ctx context.Context, f form, retention time.Duration) error {
 	kept := `greatest(published_at, ` + since(f.Current, `coalesce(due_at, deliver_at)`, `deliver_at`) + `)`
 	order := since(f.Indexed, kept, `published_at`)

@@ -43,9 +43,11 @@ const requireCurrent = `DO $$
 BEGIN
   IF NOT EXISTS (
     SELECT FROM pg_attribute JOIN pg_class t ON t.oid = attrelid JOIN pg_class state USING (relnamespace)
-    WHERE t.oid = 'sealane_outbox'::regclass AND attname = 'published_event_id' AND state.relname = 'sealane_outbox_state'
+    WHERE t.oid = 'sealane_outbox'::regclass AND attname = 'published_event_id'
+      AND state.relname = 'sealane_outbox_state'
   ) THEN
-    RAISE 'sealane_outbox was not brought up to date; the warning before this error, or "sealane outbox init", says why';
+    RAISE 'sealane_outbox was not brought up to date; '
+      'the warning before this error, or "sealane outbox init", says why';
   END IF;
 END $$;
 `
@@ -54,7 +56,8 @@ END $$;
 // subscribersReady is set, it refuses a table that a logical publication includes.
 func InitScript(subscribersReady bool) string {
 	const declaration = "subscribers_ready CONSTANT boolean := "
-	return strings.Replace(outbox.Schema(), declaration+"false", fmt.Sprint(declaration, subscribersReady), 1) + requireCurrent
+	schema := strings.Replace(outbox.Schema(), declaration+"false", fmt.Sprint(declaration, subscribersReady), 1)
+	return schema + requireCurrent
 }
 
 // RecordStatement returns the statement that gives the rows without a namespace to one. As the column's default, the
@@ -179,8 +182,8 @@ func (m *migration) buildIndex(ctx context.Context, name, definition string) err
 		if busy {
 			return true, errors.New("another session is building an index")
 		}
-		// A concurrent build cannot share a transaction with a setting, and a pooler would pass the setting of a session
-		// on to the application.
+		// A concurrent build cannot share a transaction with a setting, and a pooler would pass the setting of a
+		// session on to the application.
 		if !pooled {
 			if err := m.exec(ctx, fmt.Sprintf(liftTimeouts, false)); err != nil {
 				return false, err
@@ -193,7 +196,8 @@ func (m *migration) buildIndex(ctx context.Context, name, definition string) err
 		}
 		again := hasCode(err, deadlockDetected, duplicateIndex)
 		if err != nil && pooled {
-			err = fmt.Errorf("%w; run this again without the connection pooler, behind which the role's timeouts apply", err)
+			err = fmt.Errorf("%w; run this again without the connection pooler, "+
+				"behind which the role's timeouts apply", err)
 		}
 		return again, err
 	})

@@ -11,8 +11,8 @@ import (
 	"github.com/sealane/sealane/internal/base/wait"
 )
 
-// A table belongs to one cluster. An idle owner writes nothing, so a cluster that may succeed it finds out whether it is
-// alive by a challenge in the table, which the owner's relays answer at their next survey.
+// A table belongs to one cluster. An idle owner writes nothing, so a cluster that may succeed it finds out whether it
+// is alive by a challenge in the table, which the owner's relays answer at their next survey.
 const (
 	surveyInterval = time.Second
 	// silence is how long a challenge must stay unanswered.
@@ -35,12 +35,15 @@ type owner struct {
 	Challenged, Silent bool
 	// Rivals are the clusters with the same origin that have run beside the owner, and so never inherit from it.
 	Rivals []string
+	// The owner was restored, and may lack what was published between these times. LostFrom is nil once those rows have
+	// been put back.
+	LostFrom, LostUntil *time.Time
 }
 
 func (d *Database) readOwner(ctx context.Context) (owner, error) {
 	found, err := query[owner](ctx, d, `
 SELECT cluster, founded_as, in_memory, place <> `+place+`, challenged_at IS NOT NULL,
-  challenged_at < now() - `+silence+` IS TRUE, rivals
+  challenged_at < now() - `+silence+` IS TRUE, rivals, lost_from, lost_until
 FROM sealane_outbox_state WHERE namespace = '*' AND cluster <> ''`)
 	if len(found) == 0 {
 		return owner{}, err
@@ -53,7 +56,8 @@ func (o owner) holds() bool { return o.Cluster != "" && !o.Copied }
 
 // bequeathsTo reports whether a cluster was restored from the owner's backups, or from those of the owner's origin.
 func (o owner) bequeathsTo(self *clusterInfo) bool {
-	return self.FoundedAs != self.ClusterId && self.FoundedAs == o.FoundedAs && !slices.Contains(o.Rivals, self.ClusterId)
+	restored := self.FoundedAs != self.ClusterId
+	return restored && self.FoundedAs == o.FoundedAs && !slices.Contains(o.Rivals, self.ClusterId)
 }
 
 const moveAdvice = "use another database, or give this cluster the table with `sealane outbox move`"
@@ -68,10 +72,20 @@ func (r *Relay) admit(ctx context.Context, f form, wasAdmitted bool) (refusal st
 		return "", err
 	case self.AwaitsResume:
 		return "the cluster was restored, and takes no rows until it is resumed", nil
-	case own && !o.Copied && o.Challenged:
-		return "", r.db.answer(ctx, self.ClusterId)
+	case self.RestoredPointAge != nil && !self.Upgraded:
+		return "the cluster was restored, and needs apply version 15 to publish the lost rows first; " +
+			"`sealane cluster status` says what the upgrade waits for", nil
 	case own && !o.Copied:
-		return "", nil
+		if o.Challenged {
+			err = r.db.answer(ctx, self.ClusterId)
+		}
+		if err != nil || o.LostFrom == nil {
+			return "", err
+		}
+		if err := r.putBack(ctx, o); err != nil {
+			return "", err
+		}
+		return r.admit(ctx, f, wasAdmitted)
 	case o.holds() && !o.InMemory && !o.bequeathsTo(self):
 		return fmt.Sprintf("the table belongs to cluster %s, so this one takes no rows; %s", o.Cluster, moveAdvice), nil
 	case o.holds() && !o.Silent:
@@ -82,7 +96,7 @@ func (r *Relay) admit(ctx context.Context, f form, wasAdmitted bool) (refusal st
 		return fmt.Sprintf("the table belongs to cluster %s for as long as its relays are running", o.Cluster),
 			r.db.challenge(ctx, o.Cluster, heir)
 	case !own && !o.InMemory && !o.bequeathsTo(self) && self.ClusterId != "" && !wasAdmitted:
-		if known, err := r.recognizes(ctx, f.Recorded); err != nil || !known {
+		if known, err := r.recognizes(ctx, f); err != nil || !known {
 			return "another cluster has published rows of the table, so this one takes none; " + moveAdvice, err
 		}
 	}
@@ -94,14 +108,15 @@ func (r *Relay) admit(ctx context.Context, f form, wasAdmitted bool) (refusal st
 		return "", nil
 	}
 	taken, err := r.db.take(ctx, self, o.Cluster, !o.holds())
-	if err == nil && !taken {
-		return r.admit(ctx, f, false) // another relay was quicker
+	if err == nil && (!taken || self.ClusterId != "") {
+		return r.admit(ctx, f, false) // another relay was quicker, or rows may have to be put back
 	}
 	return "", err
 }
 
-// recognizes reports whether the relay's cluster has published the newest rows of the table, if there are any.
-func (r *Relay) recognizes(ctx context.Context, recorded string) (bool, error) {
+// recognizes reports whether the relay's cluster has published the newest rows of the table, if there are any. A
+// restored cluster has not, although it may have their events: their publisher may be running, and cannot be asked.
+func (r *Relay) recognizes(ctx context.Context, f form) (bool, error) {
 	type receipt struct {
 		Namespace                            *string
 		Stream, Destination, ID, PublishedID string
@@ -109,14 +124,15 @@ func (r *Relay) recognizes(ctx context.Context, recorded string) (bool, error) {
 	found, err := query[receipt](ctx, r.db, `
 SELECT coalesce(namespace, nullif($2, '')), coalesce(stream, ''), coalesce(destination, ''), id, published_id
 FROM sealane_outbox WHERE published_at IS NOT NULL AND published_id IS NOT NULL AND `+noChange+`
-ORDER BY published_at DESC LIMIT $1`, sampledRows, recorded)
-	if err != nil || len(found) == 0 {
-		return true, err
+ORDER BY published_at DESC LIMIT $1`, sampledRows, f.Recorded)
+	if err != nil || len(found) == 0 || f.self.RestoredPointAge != nil {
+		return len(found) == 0, err
 	}
 	var req sealanev1.CheckOutboxRequest
 	for _, f := range found {
+		target := &sealanev1.OutboxTarget{Namespace: f.Namespace, Stream: f.Stream, Destination: f.Destination}
 		req.Receipts = append(req.Receipts, &sealanev1.OutboxReceipt{
-			Target:         &sealanev1.OutboxTarget{Namespace: f.Namespace, Stream: f.Stream, Destination: f.Destination},
+			Target:         target,
 			IdempotencyKey: f.ID,
 			PublishedId:    f.PublishedID,
 		})
@@ -126,6 +142,9 @@ ORDER BY published_at DESC LIMIT $1`, sampledRows, recorded)
 }
 
 // take gives the table to a cluster, unless it has changed hands, or its owner has answered and is to be respected.
+//
+// A restored cluster has lost what its former selves have published since its point. If it may have used the table
+// before, as one without an owner, the rows from its resume on are its own.
 func (d *Database) take(ctx context.Context, self *clusterInfo, from string, unasked bool) (bool, error) {
 	_, err := d.exec(ctx, `
 INSERT INTO sealane_outbox_state (namespace, seen_at) VALUES ('*', '-infinity') ON CONFLICT DO NOTHING`)
@@ -135,9 +154,14 @@ INSERT INTO sealane_outbox_state (namespace, seen_at) VALUES ('*', '-infinity') 
 	n, err := d.exec(ctx, `
 UPDATE sealane_outbox_state
 SET cluster = $1, founded_as = $2, in_memory = $3, place = `+place+`, challenged_at = NULL, challenger = NULL,
-  rivals = CASE WHEN founded_as = $2 AND place = `+place+` THEN array_remove(rivals || cluster, $1) ELSE '{}' END
+  rivals = CASE WHEN founded_as = $2 AND place = `+place+` THEN array_remove(rivals || cluster, $1) ELSE '{}' END,
+  lost_from = CASE WHEN cluster = $1 THEN lost_from
+    WHEN cluster = '' OR founded_as = $2 THEN least(lost_from, now() - $6::interval - `+lostMargin+`) END,
+  lost_until = CASE WHEN cluster = $1 THEN lost_until
+    WHEN cluster = '' OR $1 = ANY (rivals) THEN now() - $7::interval ELSE now() END
 WHERE namespace = '*' AND cluster = $4 AND ($5 OR challenged_at < now() - `+silence+`)`,
-		self.ClusterId, self.FoundedAs, self.InMemory, from, unasked)
+		self.ClusterId, self.FoundedAs, self.InMemory, from, unasked,
+		optionalDuration(self.RestoredPointAge), self.ResumeAge.AsDuration())
 	return n > 0, err
 }
 
@@ -152,7 +176,8 @@ WHERE namespace = '*' AND cluster = $1 AND (challenged_at IS NULL OR challenger 
 
 func (d *Database) answer(ctx context.Context, cluster string) error {
 	_, err := d.exec(ctx, `
-UPDATE sealane_outbox_state SET challenged_at = NULL, challenger = NULL, rivals = array_remove(rivals || challenger, NULL)
+UPDATE sealane_outbox_state
+SET challenged_at = NULL, challenger = NULL, rivals = array_remove(rivals || challenger, NULL)
 WHERE namespace = '*' AND cluster = $1`, cluster)
 	return err
 }

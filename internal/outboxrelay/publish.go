@@ -135,6 +135,8 @@ func (r *row) judge(e *client.Error) result {
 	switch e.Reason {
 	case "NAMESPACE_DELETED":
 		return dropped
+	case "ALREADY_TERMINAL":
+		return cancelled
 	case "NAMESPACE_NOT_FOUND":
 		if e.Metadata["deleted"] != "" {
 			return late
@@ -151,6 +153,9 @@ func (r *row) judge(e *client.Error) result {
 	default:
 		if e.Code == codes.InvalidArgument && e.Field != "submit_by" { // submit_by comes from the relay, not the row
 			outcome = parked
+		}
+		if outcome == parked && e.Field == "lost_id" {
+			r.LostID = new(released)
 		}
 	}
 	// After another failure the row is sent again, which tells whether an earlier try was accepted in time.

@@ -49,8 +49,8 @@ type queue struct {
 	room       int
 	rest       time.Duration
 	restsUntil time.Time
-	// Some causes of failures show only in a try, such as a shard without a leader. While no row gets through, each scan
-	// takes very few first tries if stuck is set, and one retry after retryRest.
+	// Some causes of failures show only in a try, such as a shard without a leader. While no row gets through, each
+	// scan takes very few first tries if stuck is set, and one retry after retryRest.
 	stuck     bool
 	retryRest time.Duration
 	retryAt   time.Time
@@ -127,8 +127,8 @@ func (q *queue) apart(now time.Time) bool {
 	return q.troubled || !q.idle() && now.Sub(q.busySince) > slowCall
 }
 
-// take returns the leading ready rows of runs, up to most rows, and up to batchBytes or else one row. It also returns the
-// number of runs that it has dealt with. No run that it returns mixes first tries and retries.
+// take returns the leading ready rows of runs, up to most rows, and up to batchBytes or else one row. It also returns
+// the number of runs that it has dealt with. No run that it returns mixes first tries and retries.
 func (q *queue) take(runs []run, most int, now time.Time) (taken []run, visited int) {
 	bytes := int64(batchBytes)
 	for i, r := range runs {

@@ -109,6 +109,7 @@ func (c Cluster) submit(ctx context.Context, rows []*row) (answers []answer, err
 			DeliverAt:      timestamp(r.DeliverAt),
 			ExpireAt:       timestamp(r.ExpireAt),
 			Headers:        r.Headers,
+			LostId:         r.LostID,
 		})
 	}
 	resp, err := c.SubmitBatch(ctx, req)
@@ -139,6 +140,7 @@ func (c Cluster) publish(ctx context.Context, rows []*row) (answers []answer, er
 			EventType:      r.EventType,
 			OriginStream:   r.OriginStream,
 			Versions:       r.Versions,
+			LostId:         r.LostID,
 		})
 	}
 	resp, err := c.PublishBatch(ctx, req)

@@ -41,7 +41,8 @@ func (s *scheduler) askRoom(ctx context.Context, share share, queues []*queue) (
 		}
 		if e, ok := client.AsError(refusal); ok && failure == nil {
 			// Only a try can tell whether a row is to be parked or dropped.
-			if verdict := (&row{Named: q.named()}).judge(e); verdict != absent && verdict != failed {
+			verdict := (&row{Named: q.named()}).judge(e)
+			if verdict != absent && verdict != failed || s.mayEndLost(ctx, share.source, q, e) {
 				room, refusal = unlimited, nil
 			}
 		}
@@ -81,7 +82,8 @@ WITH outdated AS (
     AND (`+isExpired+` OR split_part(last_error, ':', 1) IS DISTINCT FROM split_part(reason, ':', 1))
   FOR NO KEY UPDATE OF o SKIP LOCKED)
 UPDATE sealane_outbox o
-SET last_error = CASE WHEN expired THEN 'expired: ' ELSE '' END || reason, published_at = CASE WHEN expired THEN now() END
+SET last_error = CASE WHEN expired THEN 'expired: ' ELSE '' END || reason,
+  published_at = CASE WHEN expired THEN now() END
 FROM outdated WHERE o.id = outdated.id RETURNING CASE WHEN expired THEN 'expired' ELSE 'absent' END`, queues, reasons)
 }
 

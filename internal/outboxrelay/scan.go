@@ -74,8 +74,8 @@ type candidate struct {
 	Ready  bool // not parked, claimed or waiting for its next try
 }
 
-// The table keeps the next_try_at of a row with versions 1,000 years ahead, which hides it from relays of release 0.14.
-// These are the values that stand for -infinity and now() there.
+// The table keeps the next_try_at of a row with versions or a lost_id 1,000 years ahead, which hides it from relays of
+// release 0.14. These are the values that stand for -infinity and now() there.
 const (
 	versionsUntried = `'epoch'::timestamptz + interval '8766000h'`
 	versionsNow     = `now() + interval '8766000h'`
@@ -86,7 +86,8 @@ const (
 // wait.
 func (f form) due() string {
 	latest := since(f.self.Upgraded, versionsNow, versionsUntried)
-	return `(next_try_at <= now() OR ` + since(f.Current, `next_try_at BETWEEN `+versionsUntried+` AND `+latest, `false`) + `)`
+	withVersions := since(f.Current, `next_try_at BETWEEN `+versionsUntried+` AND `+latest, `false`)
+	return `(next_try_at <= now() OR ` + withVersions + `)`
 }
 
 func (f form) candidateColumns() string {

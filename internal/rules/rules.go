@@ -333,6 +333,12 @@ const (
 	// CustomerHoldsEndQueues applies the limit on a customer's own hold to a message that gets its turn under an
 	// ordering key. Earlier versions give each such message a whole lifetime.
 	CustomerHoldsEndQueues Rule = 15
+	// PausesSpareHeldEntries keeps the built-in age from removing the unread entries of a disabled or switched-off
+	// endpoint while the platform has paused it.
+	PausesSpareHeldEntries Rule = 15
+	// FirstDeadlineIsReason ends a held message by its expire_at if that came before the end of its lifetime. Earlier
+	// versions name the lifetime if both have passed by the time of the expiry.
+	FirstDeadlineIsReason Rule = 15
 	// ErasedFailuresEnd lets retention remove a dead letter that is erased after retention has decided to keep it.
 	ErasedFailuresEnd Rule = 15
 	// UnsentAttemptsStartNothing starts the receiver's dedup window and the pace of retries with the first attempt that
@@ -365,6 +371,11 @@ const (
 
 	// GivenIDs gives a delayed publish its event ID at once, which its entry and that entry's messages keep.
 	GivenIDs Rule = 15
+	// UndoneChanges repeats, leaves out and forgets the changes that a restore has undone.
+	UndoneChanges Rule = 15
+
+	// LostRows lets a restored cluster accept an event or a message that it has lost, under its former ID.
+	LostRows Rule = 15
 
 	// RepeatsKeepTheirTime refuses a repeated publish with another deliver_at.
 	RepeatsKeepTheirTime Rule = 15

@@ -28,6 +28,9 @@ type Submit struct {
 	// EpochLimit, unless 0, rejects the command once the shard has reached this erasure epoch. The deletion of a
 	// namespace starts an epoch, so a late command cannot reach the name's next owner. From apply version 14.
 	EpochLimit uint64
+	// LostAt, unless 0, says that a restore may have lost the message, and when it was first submitted. ID may then be
+	// its former ID. From apply version 15.
+	LostAt policy.Time
 
 	Source  *record.Source  // in an effect, if the message was made of an entry
 	Delayed *stream.Labels  // within apply, for a delayed publish; see record.Message
@@ -37,7 +40,7 @@ type Submit struct {
 // OfEvent returns what the message keeps of its event.
 func (c *Submit) OfEvent() record.OfEvent {
 	if c.Event == nil {
-		return record.OfEvent{}
+		return record.OfEvent{OriginalAt: c.LostAt}
 	}
 	return *c.Event
 }

@@ -12,8 +12,8 @@ import (
 // Publish appends an entry to a partition of a stream. The entry gets its offset and time at apply.
 type Publish struct {
 	record.Part
-	Entry    record.StreamEntry
-	SubmitBy policy.Time // 0: no bound
+	Entry    record.StreamEntry // if it is Repeated, a restore may have lost it, and Given may be its former ID
+	SubmitBy policy.Time        // 0: no bound
 	// KeepKey is set for an entry that a destination passes on. The idempotency key is remembered at least so long.
 	KeepKey time.Duration
 	// EpochLimit is as in Submit.

@@ -124,6 +124,12 @@ func CreditedDeadline(g *record.Generation, pinned *record.Destination, held Sum
 	return max(min(end, cmp.Or(g.ExpireAt, policy.MaxTime)), g.Deadline)
 }
 
+// LastsUntilExpireAt reports whether holds keep a generation's default lifetime from ending before its expire_at.
+func LastsUntilExpireAt(g *record.Generation, pinned *record.Destination, held Sum) bool {
+	end := min(g.Deadline.Add(held.Total-g.Holds.Credited), customerLimit(g, pinned, held))
+	return g.ExpireAt != 0 && g.ExpireAt <= end && g.ByDefaultLifetime(pinned)
+}
+
 // customerLimit returns the time until which a customer's own hold keeps a generation.
 func customerLimit(g *record.Generation, pinned *record.Destination, held Sum) policy.Time {
 	if pinned.Namespace == record.DefaultNamespace {

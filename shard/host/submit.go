@@ -151,7 +151,7 @@ func answerArrivals(batch []arrival, results []command.Result, err error) []comm
 // first attempt can share the message's log entry. It returns nil if the message cannot be sent at once over an idle
 // connection, or if other work should go first.
 func (h *Host) claimNew(s *command.Submit) *claim {
-	if s.OrderingKey != "" || s.DeliverAt > h.stamp {
+	if s.OrderingKey != "" || s.DeliverAt > h.stamp || s.LostAt != 0 {
 		return nil
 	}
 	l := h.laneOf(s)

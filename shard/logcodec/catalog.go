@@ -4,10 +4,11 @@ import (
 	"errors"
 	"fmt"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/sealane/sealane/internal/catalog"
 	logv1 "github.com/sealane/sealane/internal/gen/sealane/log/v1"
 	"github.com/sealane/sealane/shard/record"
-	"google.golang.org/protobuf/proto"
 )
 
 // AppendCatalog appends the encoding of a command of the control group to dst.
@@ -54,6 +55,16 @@ func AppendCatalog(dst []byte, c catalog.Command) ([]byte, error) {
 		}}
 	case *catalog.AgeGraces:
 		m.Kind = &logv1.CatalogCommand_AgeGraces{AgeGraces: &logv1.AgeGraces{Elapsed: int64(c.Elapsed)}}
+	case *catalog.SettleChanges:
+		m.Kind = &logv1.CatalogCommand_SettleChanges{SettleChanges: byNameToLog(c, &logv1.SettleChanges{})}
+	case *catalog.RepeatChange:
+		inner, err := AppendCatalog(nil, c.Command)
+		if err != nil {
+			return dst, err
+		}
+		m.Kind = &logv1.CatalogCommand_RepeatChange{RepeatChange: &logv1.RepeatChange{Number: c.Number, Command: inner}}
+	case *catalog.ForgetUndone:
+		m.Kind = &logv1.CatalogCommand_ForgetUndone{ForgetUndone: &logv1.ForgetUndone{}}
 	default:
 		if !clusterToLog(m, c) && !operationToLog(m, c) && !accessToLog(m, c) && !catalogCleanupToLog(m, c) {
 			return dst, fmt.Errorf("%w: %T", ErrUnknown, c)
@@ -145,6 +156,14 @@ func DecodeCatalog(b []byte) (catalog.Command, error) {
 		return byNameFromLog[catalog.RecordTargets](k.RecordTargets)
 	case *logv1.CatalogCommand_FinishOperation:
 		return byNameFromLog[catalog.FinishOperation](k.FinishOperation)
+	case *logv1.CatalogCommand_SettleChanges:
+		return byNameFromLog[catalog.SettleChanges](k.SettleChanges)
+	case *logv1.CatalogCommand_RepeatChange:
+		v := k.RepeatChange
+		inner, err := DecodeCatalog(v.Command)
+		return &catalog.RepeatChange{Number: v.Number, Command: inner}, errors.Join(err, known(v))
+	case *logv1.CatalogCommand_ForgetUndone:
+		return &catalog.ForgetUndone{}, known(k.ForgetUndone)
 	}
 	return catalogCleanupFromLog(&m)
 }

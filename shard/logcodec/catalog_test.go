@@ -123,6 +123,10 @@ var catalogUpgradeSamples = map[string]catalog.Command{
 	"\xd2\x02\x0a\x08\x01\x10\x02\x1a\x01w\x22\x01\x01": &catalog.ReachPauses{Version: 1, Shards: 2, Waiting: "w", Behind: []uint32{1}},
 	"\xda\x02\x02\x08\x03":                              &catalog.AgeGraces{Elapsed: 3},
 
+	"\xe2\x02\x09\x08\x01\x10\x02\x18\x03\x22\x01d":    &catalog.SettleChanges{From: 1, Through: 2, State: 3, Detail: "d"},
+	"\xea\x02\x09\x08\x01\x12\x05\xda\x02\x02\x08\x03": &catalog.RepeatChange{Number: 1, Command: &catalog.AgeGraces{Elapsed: 3}},
+	"\xf2\x02\x00": &catalog.ForgetUndone{},
+
 	"\x8a\x02\x0b\x0a\x01o\x12\x01b\x18\x01\x22\x01a": &catalog.ChooseKey{Operation: "o", Key: "b", Adopt: true, Retired: []string{"a"}},
 	"\x92\x02\x10\x0a\x0e\x0a\x01n\x12\x01d\x18\x02\x22\x01a\x2a\x01b": &catalog.Reencrypt{
 		Replacements: []catalog.Replacement{{Namespace: "n", Name: "d", Version: 2, Old: "a", New: "b"}},

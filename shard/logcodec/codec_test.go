@@ -113,7 +113,7 @@ func TestSamplesAreFull(t *testing.T) {
 		v := reflect.ValueOf(c).Elem()
 		for i := range v.NumField() {
 			// The samples are of version 7; TestRoundTrip covers the fields that came later.
-			if v.Field(i).IsZero() && v.Type().Field(i).IsExported() && !slices.Contains([]string{"TraceState", "Headers", "CredentialsVersion", "Checkpoint", "PublishedTo", "SeekTo", "Erase", "Entries", "IncludeDelivered", "IgnoreExpireAt", "HeldSince", "Delay", "HasDelay", "FullError", "OvertakeAll", "PreviousIdentity", "Mark", "Limitations", "Release", "Missed", "Confirms", "IncludeHeld", "IncludeRestored", "Party", "SeekParty", "Epoch", "EpochLimit", "Offsets", "Local", "Source", "Delayed", "DeliverAt", "Event", "Events", "Listed", "SoughtAt", "Withdrawn"}, v.Type().Field(i).Name) {
+			if v.Field(i).IsZero() && v.Type().Field(i).IsExported() && !slices.Contains([]string{"TraceState", "Headers", "CredentialsVersion", "Checkpoint", "PublishedTo", "SeekTo", "Erase", "Entries", "IncludeDelivered", "IgnoreExpireAt", "HeldSince", "Delay", "HasDelay", "FullError", "OvertakeAll", "PreviousIdentity", "Mark", "Limitations", "Release", "Missed", "Confirms", "IncludeHeld", "IncludeRestored", "Party", "SeekParty", "Epoch", "EpochLimit", "LostAt", "Offsets", "Local", "Source", "Delayed", "DeliverAt", "Event", "Events", "Listed", "SoughtAt", "Withdrawn"}, v.Type().Field(i).Name) {
 				t.Errorf("the sample of %T leaves out %s", c, v.Type().Field(i).Name)
 			}
 		}

@@ -30,6 +30,7 @@ func submitToLog(m *logv1.Submit, c *command.Submit) *logv1.Submit {
 		Headers:        pairsToLog(c.Headers),
 		TraceState:     c.TraceState,
 		EpochLimit:     c.EpochLimit,
+		LostAt:         int64(c.LostAt),
 	}
 	return m
 }
@@ -64,7 +65,7 @@ func submitFromLog(c *command.Submit, m *logv1.Submit) (*command.Submit, error) 
 		ID: id, Namespace: m.Namespace, Destination: m.Destination, Slot: m.Slot, OrderingKey: m.OrderingKey,
 		IdempotencyKey: m.IdempotencyKey, ContentType: m.ContentType, TraceParent: m.TraceParent, Payload: m.Payload,
 		PayloadHash: hash, DeliverAt: timeOf(m.DeliverAt), ExpireAt: timeOf(m.ExpireAt), SubmitBy: timeOf(m.SubmitBy),
-		TraceState: m.TraceState, EpochLimit: m.EpochLimit,
+		TraceState: m.TraceState, EpochLimit: m.EpochLimit, LostAt: timeOf(m.LostAt),
 	}
 	c.Attributes, err = pairsFromLog(m.Attributes)
 	if err != nil {

@@ -10,28 +10,33 @@ import (
 
 // DelayedPublish returns the message under which the event with a given ID was accepted, or nil if it is not kept. The
 // reader must be of the partition's shard.
-func DelayedPublish(r record.Reader, p record.Part, id stream.EventID) (found *record.Message, err error) {
+func DelayedPublish(r record.Reader, p record.Part, id stream.EventID) (*record.Message, error) {
+	// The messages that were made of the event are younger.
+	m, err := oldestOfGiven(r, p, id)
+	if m == nil || !stream.IsStream(m.Destination) {
+		return nil, err
+	}
+	return m, nil
+}
+
+// oldestOfGiven returns this shard's oldest message with a given event ID, or nil.
+func oldestOfGiven(r record.Reader, p record.Part, id stream.EventID) (found *record.Message, err error) {
 	prefix := record.GivenMessagePrefix(nil, p, id)
-	// The messages that were made of the event are younger, so they come later in the index.
 	err = r.Scan(prefix, record.PrefixEnd(prefix), false, func(k, v []byte) (bool, error) {
 		m, err := EntryMessage(r, k, v)
 		if err != nil || m.Given != id {
 			return true, err
 		}
-		if stream.IsStream(m.Destination) {
-			found = m
-		}
+		found = m
 		return false, nil
 	})
 	return found, err
 }
 
 // Position returns the ID that has the position and the time of an event's entry. That is the event's own ID, unless it
-// is a given one. ok is false if the event is still delayed, or if its shard no longer knows where it was.
+// was delayed, or lost and published again. ok is false if the event is still delayed, or if its shard no longer knows
+// where a delayed one was.
 func Position(r record.Reader, p *record.Partition, id stream.EventID) (at stream.EventID, ok bool, err error) {
-	if !id.Entry().IsGiven() {
-		return id, true, nil
-	}
 	offset, err := record.GetRecord(r, record.GivenKey(nil, p, id), record.DecodeGivenOffset)
 	if err != nil {
 		return at, false, err
@@ -44,9 +49,9 @@ func Position(r record.Reader, p *record.Partition, id stream.EventID) (at strea
 		return stream.NewEventID(p.Namespace, p.Key, stream.EntryID{Partition: p.Partition, Offset: e.Offset}, e.At),
 			true, nil
 	}
-	m, err := DelayedPublish(r, p.Part, id)
+	m, err := oldestOfGiven(r, p.Part, id)
 	if err != nil || m == nil || m.Source == nil {
-		return at, false, err
+		return id, !id.Entry().IsGiven(), err
 	}
 	return record.EventID(m.Source, m.Namespace), true, nil
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/shard/command"
 	"github.com/sealane/sealane/shard/record"
 )
 
@@ -104,7 +105,14 @@ func EventMessages(
 ) (MessagePage, error) {
 	entry := id.Entry()
 	p := record.Part{Namespace: namespace, Key: key, Partition: entry.Partition}
-	prefix := record.EntryMessagePrefix(nil, p, entry.Offset)
+	prefix := record.GivenMessagePrefix(nil, p, id)
+	given, err := command.AnyKey(r, prefix)
+	if err != nil {
+		return MessagePage{}, err
+	}
+	if !given {
+		prefix = record.EntryMessagePrefix(nil, p, entry.Offset)
+	}
 	f := &finder{r: r, MessageFilter: filter, limit: limit, budget: budget}
 	add := func(m *record.Message, k []byte) error {
 		if m.Given != id && (m.Source == nil || m.Source.PublishedAt != id.PublishedAt()) {
@@ -113,7 +121,7 @@ func EventMessages(
 		}
 		return f.addIfMatching(m, k)
 	}
-	err := ScanDown(r, prefix, placeIn(prefix, place), func(k, v []byte) (bool, error) {
+	err = ScanDown(r, prefix, placeIn(prefix, place), func(k, v []byte) (bool, error) {
 		m, err := EntryMessage(r, k, v)
 		if err != nil {
 			return false, err

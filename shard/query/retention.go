@@ -24,7 +24,7 @@ type TrimPlan struct {
 	TrimSettled bool // a publish may trim by itself
 	Aged        bool // entries go for their age, so the plan depends on the clock
 	Delayed     bool // Rule would remove more, but a subscription was added or deleted within RetentionGrace
-	Spared      bool // entries stay beyond the built-in age, because a subscription has not settled them
+	Spared      bool // entries stay beyond the built-in age or after a restore, until they are settled
 
 	TooLong bool // the partition has more entries than are asked for
 }

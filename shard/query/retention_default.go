@@ -36,7 +36,7 @@ func (plan *TrimPlan) spareUnsettled(
 		return 0, err
 	}
 	if !paused {
-		if err := n.keepSpared(r, p, s, aged); err != nil {
+		if err := n.keepSpared(r, p, s, aged, rules.Version(version)); err != nil {
 			return 0, err
 		}
 	}
@@ -52,7 +52,7 @@ func (plan *TrimPlan) spareUnsettled(
 }
 
 // keepSpared reduces n to the subscriptions that the built-in age spares, as far as the entries through aged go.
-func (n *needs) keepSpared(r record.Reader, p *record.Partition, s *stream.Stream, aged uint64) error {
+func (n *needs) keepSpared(r record.Reader, p *record.Partition, s *stream.Stream, aged uint64, v rules.Version) error {
 	// The owner of a stream that is older than version 14 may rely on the age to bound what its groups keep.
 	onlyPushes := s.AgeSource != stream.AgeBuiltIn
 	n.pending = n.pending && !onlyPushes
@@ -62,10 +62,10 @@ func (n *needs) keepSpared(r record.Reader, p *record.Partition, s *stream.Strea
 	n.Floor = aged
 	n.slowest = ""
 	return p.ScanCursors(r, func(c *record.Cursor) (bool, error) {
-		if c.Position(p) >= n.Floor || c.Stopped || onlyPushes && c.Type != stream.Push {
+		if c.Position(p) >= n.Floor || onlyPushes && c.Type != stream.Push {
 			return true, nil
 		}
-		abandoned, err := pausedByCustomer(r, c)
+		abandoned, err := isAbandoned(r, c, v)
 		if !abandoned {
 			n.Floor = c.Position(p)
 			n.slowest = c.Key
@@ -74,17 +74,21 @@ func (n *needs) keepSpared(r record.Reader, p *record.Partition, s *stream.Strea
 	})
 }
 
-// pausedByCustomer reports whether a push subscription waits for a full lane that its customer has paused. It cannot
-// see a lane in another shard.
-func pausedByCustomer(r record.Reader, c *record.Cursor) (bool, error) {
-	if c.Blocked == "" {
-		return false, nil
+// isAbandoned reports whether a push subscription waits for a full lane that its customer has paused, or for a disabled
+// or switched-off one that the platform has not paused. It cannot see the pause of a lane in another shard, which the
+// proposer of a trim therefore checks.
+func isAbandoned(r record.Reader, c *record.Cursor, v rules.Version) (bool, error) {
+	if c.Blocked == "" && !c.Stopped || c.Stopped && !v.Has(rules.PausesSpareHeldEntries) {
+		return c.Stopped, nil
 	}
 	s, err := record.Definition[stream.Subscription](r, c.Part)
 	if err != nil {
 		return false, err
 	}
 	l, _, err := LaneByName(r, c.Namespace, s.Destination, 0)
+	if c.Stopped {
+		return !l.PausedByPlatform(), err
+	}
 	return l.Gate == lane.GatePaused && l.GateParty.IsCustomer(l.GateActor), err
 }
 

@@ -106,16 +106,16 @@ func endedByDeletion(r record.Reader, m *record.Message, g *record.Generation, s
 const keptRecheck = time.Hour
 
 // ApplyPause shortens a plan to the entries that every subscription has settled, if the partition's namespace has a
-// Pause with Keeps set, which protects unsettled entries from retention.
-func ApplyPause(plan *TrimPlan, r record.Reader, p *record.Partition, n *needs, now policy.Time) error {
+// Pause with Keeps set, which protects unsettled entries from retention, or if it is before spareUntil.
+func ApplyPause(plan *TrimPlan, r record.Reader, p *record.Partition, n *needs, now, spareUntil policy.Time) error {
 	if plan.Through == p.Trimmed {
 		return nil
 	}
 	pause, err := record.GetPause(r, p.Namespace)
-	if err != nil || !pause.Keeps {
+	if err != nil || !pause.Keeps && now >= spareUntil {
 		return err
 	}
-	settled, _, err := n.Settled(r, p, plan.Through)
+	settled, holder, err := n.Settled(r, p, plan.Through)
 	if err != nil || settled >= plan.Through {
 		return err
 	}
@@ -124,5 +124,10 @@ func ApplyPause(plan *TrimPlan, r record.Reader, p *record.Partition, n *needs, 
 	plan.OvertakeAll = false
 	plan.Aged = plan.Aged && settled > p.Trimmed
 	plan.Wake = min(plan.Wake, now.Add(keptRecheck))
+	if now < spareUntil {
+		plan.Spared = true
+		plan.Oldest = holder
+		plan.Wake = min(plan.Wake, spareUntil)
+	}
 	return nil
 }

@@ -10,7 +10,14 @@ import (
 )
 
 // PlanTrim applies the retention rules to at most limit of a partition's oldest entries. r must be a snapshot.
-func PlanTrim(r record.Reader, p *record.Partition, now policy.Time, limit uint64) (plan TrimPlan, err error) {
+func PlanTrim(r record.Reader, p *record.Partition, now policy.Time, limit uint64) (TrimPlan, error) {
+	return PlanSparingTrim(r, p, now, limit, 0)
+}
+
+// PlanSparingTrim is PlanTrim, but before spareUntil it removes only entries that every subscription has settled.
+func PlanSparingTrim(
+	r record.Reader, p *record.Partition, now policy.Time, limit uint64, spareUntil policy.Time,
+) (plan TrimPlan, err error) {
 	plan = TrimPlan{
 		TrimEntries: command.TrimEntries{Part: p.Part, Revision: p.Revision, Through: p.Trimmed},
 		Wake:        policy.MaxTime,
@@ -22,7 +29,7 @@ func PlanTrim(r record.Reader, p *record.Partition, now policy.Time, limit uint6
 	if err != nil {
 		return plan, err
 	}
-	if err := chooseTrim(&plan, r, p, now, min(p.Head, p.Forward(p.Trimmed, limit))); err != nil {
+	if err := chooseTrim(&plan, r, p, now, min(p.Head, p.Forward(p.Trimmed, limit)), spareUntil); err != nil {
 		return plan, err
 	}
 	if p.Deleted {
@@ -48,7 +55,9 @@ func PlanTrim(r record.Reader, p *record.Partition, now policy.Time, limit uint6
 }
 
 // chooseTrim fills in how far, up to most, the rules of length and age let a trim go.
-func chooseTrim(plan *TrimPlan, r record.Reader, p *record.Partition, now policy.Time, most uint64) error {
+func chooseTrim(
+	plan *TrimPlan, r record.Reader, p *record.Partition, now policy.Time, most uint64, spareUntil policy.Time,
+) error {
 	s, err := record.Definition[stream.Stream](r, p.Part)
 	if err != nil {
 		return err
@@ -76,7 +85,7 @@ func chooseTrim(plan *TrimPlan, r record.Reader, p *record.Partition, now policy
 	if err := PlanByAge(plan, r, p, s, &n, now, most); err != nil {
 		return err
 	}
-	return ApplyPause(plan, r, p, &n, now)
+	return ApplyPause(plan, r, p, &n, now, spareUntil)
 }
 
 // ScanKeptKeys walks over the idempotency keys of trimmed entries that expire before a time, earliest first.

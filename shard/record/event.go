@@ -41,9 +41,11 @@ func (m *Message) EventID() string { return m.OfEvent.ID(m.ID, m.Source, m.Names
 
 // OfEvent is what a message keeps of its event, beside its content. From apply version 15.
 type OfEvent struct {
-	Given      stream.EventID // zero unless the event was delayed
-	Originals  stream.Originals
-	OriginalAt policy.Time // when the event that this is a copy of was published; 0 for any other, and for an export
+	Given     stream.EventID // zero unless the event was delayed, or lost in a restore
+	Originals stream.Originals
+	// OriginalAt is when the event that this is a copy of was published, or what a restore has lost was first sent. It
+	// is 0 for an export, and if Given has that time.
+	OriginalAt policy.Time
 	// Whole is set only for a message that is going to be an entry, and says that it is not one of a pair.
 	Whole bool
 	Parts stream.Parts // of the payload of such a message

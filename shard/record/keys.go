@@ -254,6 +254,12 @@ func GivenMessageKey(space KeyBuilder, m *Message) []byte {
 // GivenMessagePrefix begins the keys of the messages with a given event ID. p names the stream.
 func GivenMessagePrefix(space KeyBuilder, p Part, id stream.EventID) KeyBuilder {
 	p.Partition = id.Entry().Partition
+	if !id.Entry().IsGiven() {
+		// The ID of a lost event names a place in the partition, and walks over its entries must not find the messages
+		// there.
+		const lostFlag = 1 << 16
+		p.Partition |= lostFlag
+	}
 	return EntryMessagePrefix(space, p, id.Entry().Offset)
 }
 

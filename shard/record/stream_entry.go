@@ -22,11 +22,11 @@ type StreamEntry struct {
 	KeyUntil policy.Time // when its idempotency key expires
 	ErasedAt policy.Time // 0 unless the entry was erased
 	ExpireAt policy.Time // of each message that is made of it; 0: none
-	// Repeated marks the entry of a delayed publish that the cluster from before a restore may have appended too. Its
-	// messages are possible duplicates.
+	// Repeated marks an entry that the cluster from before a restore may have appended too: that of a delayed publish,
+	// or a lost event. Its messages are possible duplicates.
 	Repeated bool
 
-	Given      stream.EventID // the event's ID if it was delayed, or else zero; from apply version 15, like Originals
+	Given      stream.EventID // the ID of a delayed or lost event, or zero; from apply version 15, like Originals
 	Originals  stream.Originals
 	OriginalAt policy.Time // see OfEvent
 	Slice      Slice       // not stored; see In

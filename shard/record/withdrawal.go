@@ -45,7 +45,7 @@ func (e *StreamEntry) Publication() Publication {
 // Publication returns what a withdrawal selects the message by.
 func (m *Message) Publication() Publication {
 	if m.Source == nil {
-		return Publication{m.EventType(), m.AcceptedAt}
+		return Publication{m.EventType(), m.OfEvent.PublishedAt(m.AcceptedAt)}
 	}
 	return Publication{m.Source.EventType, m.OfEvent.PublishedAt(m.Source.PublishedAt)}
 }

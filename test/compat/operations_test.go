@@ -117,6 +117,7 @@ func parametersOf(m proto.Message) protoreflect.Message {
 
 // neverConflicts lists the fields whose change cannot be refused as a conflict, with the reason.
 var neverConflicts = map[protoreflect.FullName]string{
+	"sealane.v1.RepeatChanges.leave_out":         "it needs a restored cluster; see TestRepeatingSurvivesAKillAndASecondRestore",
 	"sealane.v1.ResumeCluster.force":             "it only overrides a check",
 	"sealane.v1.ResumeNamespace.force":           "it only overrides a check",
 	"sealane.v1.RestoreNamespace.force":          "it only overrides a check",
@@ -168,7 +169,7 @@ func (c *operatedCluster) checkEveryFieldIn(conflicts map[protoreflect.FullName]
 		kind := kinds.Get(i)
 		require(kind.Message())
 		isSample := func(s operationSample) bool { return request.KindOf(c.request(s)) == string(kind.Name()) }
-		if !slices.ContainsFunc(operationSamples, isSample) {
+		if !slices.ContainsFunc(operationSamples, isSample) && kind.Name() != "repeat_changes" { // see neverConflicts
 			c.t.Errorf("operationSamples lacks %s", kind.Name())
 		}
 	}

@@ -97,8 +97,8 @@ func TestFailedAndPartialAnswers(t *testing.T) {
 	u.click("Delete")
 	u.sees("Its waiting messages could not be counted")
 	u.click("Cancel")
-	u.fail("")
-	u.click("Try again")
+	// In one step, because the page's own refresh would otherwise mend it first at times.
+	u.until(`user.control("Try again") && user.tamper("", "400", "{}") && user.click("Try again")`)
 	u.lacks(missing)
 
 	u.step("tamper", "v1/overview", "200", `{"unreadable_shards": [1]}`)

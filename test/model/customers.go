@@ -54,8 +54,11 @@ type ResumeCluster struct{}
 
 func (ResumeCluster) do(w *World) Answer {
 	switch {
+	case len(w.Undone) > 0:
+		return "CHANGES_UNDONE"
 	case w.Restored:
 		w.Restored = false
+		w.putBack()
 		for _, c := range w.Customers {
 			if c.suspended() {
 				c.SuspendedUntil = w.Now.Add(w.grace()) // the grace starts again
@@ -81,9 +84,10 @@ func (s SignUp) do(w *World) Answer {
 	} else if c != nil {
 		return "NAMESPACE_EXISTS"
 	}
+	w.Owners++
 	w.Customers[s.Customer] = &Customer{
 		Name:       s.Customer,
-		Owner:      w.next(),
+		Owner:      w.Owners,
 		Partitions: s.Partitions,
 		Revoked:    map[Caller]bool{},
 		Targets:    map[string]*Target{},
@@ -133,6 +137,16 @@ func (c *Customer) empty() bool {
 		}
 	}
 	return len(c.Exports) == 0 && !slices.ContainsFunc(c.Events, func(e *Event) bool { return e.inStream() || e.Delayed })
+}
+
+// EndGrace is the one step that Sealane makes by itself. It removes a customer that waits for its deletion.
+type EndGrace struct{ For }
+
+func (EndGrace) do(w *World, c *Customer) Answer {
+	if c.suspended() {
+		w.remove(c)
+	}
+	return Accepted
 }
 
 // RestoreCustomer takes back a deletion during its grace. Keys work again, and what waits is sent.

@@ -25,7 +25,8 @@
 //	resending.go   replay, recover, seek and verdicts
 //	removing.go    cancellation, withdrawal, purge and erasure
 //	time.go        lifetimes and retention
-//	machines.go    kills, upgrades, backups and restores
+//	machines.go    kills and upgrades
+//	restoring.go   backups, restores, and the changes that they undo
 //	screens.go     what get, list, trace and usage show
 //
 // A call of w.Departs stands for a known fault of the product. To learn what is right, read it as false.

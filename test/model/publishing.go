@@ -85,6 +85,11 @@ func (w *World) newEvent(name, keyOf string, content Content) *Event {
 	if content.Expiry > 0 {
 		e.ExpireAt = e.At.Add(content.Expiry)
 	}
+	if row := w.Row(name); row != nil && row.Lost != nil {
+		e.Again = true
+		e.WithdrawnBy = row.Lost.WithdrawnBy
+		e.ExpireAt = row.Lost.ExpireAt
+	}
 	return e
 }
 
@@ -130,7 +135,7 @@ type Reschedule struct {
 
 func (s Reschedule) do(w *World, c *Customer) Answer {
 	e, m, answer := c.unsent(s.Target, s.Event)
-	due := w.Now.Add(s.Delay)
+	due := w.asOf().Add(s.Delay)
 	switch {
 	case answer != Accepted:
 		return answer
@@ -204,7 +209,8 @@ func matches(pattern, eventType string) bool {
 func (w *World) newMessage(t *Target, e *Event) *Message {
 	m := &Message{Event: e.Name, Version: t.versionOf(e), State: InStream, Turn: cmp.Or(e.Turn, w.next()), ExpireAt: e.ExpireAt}
 	m.Made = w.Now
-	m.MayBeMarked = e.Restored
+	m.MayBeMarked = e.Restored || e.Again
+	m.MustBeMarked = e.Again
 	t.Messages = append(t.Messages, m)
 	return m
 }
@@ -257,7 +263,7 @@ func (w *World) Takes(c *Customer, t *Target) bool {
 	if t.Kind.Webhook() {
 		return !t.Disabled && !t.Off && !t.Closed && !t.full() && !w.Restored
 	}
-	return w.Receivers[t.Host] != Away && !w.stopped(c, t) && t.Health.Failures < circuitOpensAt
+	return w.Receivers[t.Host] != Away && !w.stopped(c, t) && !t.Circuits[t.Host].open()
 }
 
 func (t *Target) full() bool { return t.Backlog > 0 && len(t.where((*Message).Queued)) >= t.Backlog }

@@ -1,6 +1,9 @@
 package model
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // unsent finds what a cancellation or a reschedule by ID acts on: an event's message at a target, or without a target
 // the delayed event itself. It is too late for a message that the receiver may have.
@@ -62,17 +65,18 @@ func (w *World) noteSkip(c *Customer, t *Target, by Caller, skips bool) {
 type Selection struct {
 	Type  string
 	Since time.Duration
-	// IncludeRestored adds the messages that were pending in a backup, which the former cluster may have sent.
+	// IncludeRestored adds the messages that were pending in a backup, which the former cluster may have sent. A
+	// repeated cancellation always has them.
 	IncludeRestored bool
 }
 
 func (s Selection) has(w *World, e *Event) bool {
-	return e.named(s.Type) && w.Within(e.acceptedAt(), s.Since)
+	return w.knows(e) && e.named(s.Type) && w.Within(e.acceptedAt(), s.Since)
 }
 
 // withdraws is has for a withdrawal. What is wrong with an event was wrong at its publish, however long it was delayed.
 func (s Selection) withdraws(w *World, e *Event) bool {
-	return e.named(s.Type) && w.Within(e.SentAt, s.Since)
+	return w.knows(e) && e.named(s.Type) && w.Within(e.SentAt, s.Since)
 }
 
 // CancelDelayed cancels the selected events that have not entered the stream, and nothing that waits for a target.
@@ -83,7 +87,7 @@ type CancelDelayed struct {
 
 func (s CancelDelayed) do(w *World, c *Customer) Answer {
 	for _, e := range c.Events {
-		if e.Delayed && s.has(w, e) && (s.IncludeRestored || !e.Restored) {
+		if e.Delayed && s.has(w, e) && (s.IncludeRestored || w.repeating() || !e.Restored) {
 			e.cancel()
 		}
 	}
@@ -108,7 +112,7 @@ func (s CancelAll) cancel(w *World, c *Customer, t *Target, selects func(*World,
 		withdrawn := e.Withdrawn() && t.selects(e) // it stays cancelled if the withdrawal is taken back
 		switch {
 		case !selects(w, e):
-		case m.is(Waiting) && (s.IncludeRestored || !m.Restored):
+		case m.is(Waiting) && (s.IncludeRestored || w.repeating() || !m.Restored):
 			w.cancel(c, t, m, s.Side())
 		case m.inStream() && (w.Awaits(c, t, m) || withdrawn) && (s.IncludeHeld || t.Kind == Group):
 			w.skip(m, s.Side())
@@ -148,7 +152,7 @@ func (s Withdraw) do(w *World, c *Customer) Answer {
 			CancelAll{At{For: s.For}, s.Selection, true}.cancel(w, c, t, s.withdraws)
 		}
 	}
-	for _, e := range c.Events {
+	for _, e := range slices.Concat(c.Events, w.lost(c)) {
 		if s.withdraws(w, e) {
 			e.WithdrawnBy.Platform = e.WithdrawnBy.Platform || s.Side() == ByPlatform
 			e.WithdrawnBy.Customer = e.WithdrawnBy.Customer || s.Side() != ByPlatform
@@ -165,7 +169,7 @@ type Reinstate struct {
 }
 
 func (s Reinstate) do(w *World, c *Customer) Answer {
-	for _, e := range c.Events {
+	for _, e := range slices.Concat(c.Events, w.lost(c)) {
 		if s.withdraws(w, e) {
 			e.WithdrawnBy.Platform = e.WithdrawnBy.Platform && s.Side() != ByPlatform
 			e.WithdrawnBy.Customer = false
@@ -198,11 +202,15 @@ type Erase struct {
 
 func (s Erase) do(w *World, c *Customer) Answer {
 	for _, e := range c.Events {
-		if e.Name == s.Event || s.User != "" && e.User == s.User {
+		if s.selects(w, e) {
 			w.erase(c, e)
 		}
 	}
 	return Accepted
+}
+
+func (s Erase) selects(w *World, e *Event) bool {
+	return e.Name == s.Event || s.User != "" && e.User == s.User && w.knows(e)
 }
 
 func (w *World) erase(c *Customer, e *Event) {

@@ -29,12 +29,16 @@ func (w *World) rerun(t *Target, m *Message, round int) {
 	}
 	m.MayBeMarked = m.MayBeMarked || m.Had || m.Unknown
 	m.State = Waiting
+	if t.follows(m) {
+		m.Policy = t.Policy
+	}
 	m.Unknown = m.Unknown || m.Restored
 	m.Restored = false
 	m.MustBeMarked = false
 	m.Round = round
 	m.Due = latest(m.Due, w.Now)
 	m.RetryBy = time.Time{}
+	m.Recovery = 0
 	m.Requests = 0
 	m.Counted = 0
 	m.Age = 0
@@ -215,14 +219,16 @@ func (s Recover) addsEvent(w *World, t *Target, e *Event) bool {
 
 func (s Recover) do(w *World, c *Customer, t *Target) Answer {
 	t.enable()
-	t.Health.Failures = 0
+	clear(t.Circuits)
 	duplicates := s.AllowDuplicate || t.policyOf(&Message{State: InStream}).OnUnknown == Retry
 	round := w.next()
 	byEvent := func(e *Event) bool { return e.inStream() && t.Kind == Endpoint && w.Upgraded }
 	earlier := slices.Clone(t.Messages)
 	for _, e := range c.Events {
 		if byEvent(e) && s.addsEvent(w, t, e) {
-			w.queue(t, w.again(t, e, round))
+			m := w.again(t, e, round)
+			w.queue(t, m)
+			m.Recovery = round
 		}
 	}
 	for _, m := range slices.Backward(earlier) { // of an event's messages, the newest is sent
@@ -241,11 +247,13 @@ func (s Recover) do(w *World, c *Customer, t *Target) Answer {
 		case m.is(Waiting):
 			m.RetryBy = time.Time{}
 			m.Policy = t.Policy
+			m.Recovery = round
 		case m.is(Uncertain):
 			m.MayRetry = m.MayRetry || chosen && duplicates
 			m.RetryBy = time.Time{}
 			if chosen && duplicates {
 				m.Policy = t.Policy
+				m.Recovery = round
 			}
 		case !chosen, m.Gone, t.hasQueued(e.Name), passed(m.ExpireAt, w.Now), t.Foreign(m):
 		case m.Had:
@@ -256,6 +264,7 @@ func (s Recover) do(w *World, c *Customer, t *Target) Answer {
 		if again {
 			w.rerun(t, m, round)
 			m.Policy = t.Policy
+			m.Recovery = round
 		}
 	}
 	return Accepted
@@ -263,7 +272,7 @@ func (s Recover) do(w *World, c *Customer, t *Target) Answer {
 
 // Within reports whether a time lies in the last span, or in the future. A span of 0 has all times.
 func (w *World) Within(at time.Time, span time.Duration) bool {
-	return span == 0 || !at.Before(w.Now.Add(-span))
+	return span == 0 || !at.Before(w.asOf().Add(-span))
 }
 
 // Seek makes a target read the events of the last Since again, or all events, or with ToEnd none. It skips the earlier
@@ -285,7 +294,7 @@ func (s Seek) do(w *World, c *Customer, t *Target) Answer {
 		if !e.inStream() {
 			continue
 		}
-		skips := s.ToEnd || !w.Within(e.At, s.Since)
+		skips := s.ToEnd && w.knows(e) || !w.Within(e.At, s.Since)
 		unread := false
 		for _, m := range t.of(e.Name) {
 			m.Unread = m.Unread && !skips

@@ -74,19 +74,19 @@ func (w *World) align(c *Customer, t *Target, messages []*Message, rows []Row) b
 
 // listedAs returns the states in which a list may show a message. The empty state stands for its absence.
 func (w *World) listedAs(t *Target, m *Message) []State {
-	outage := t.Kind == Group && t.Health.Failures >= circuitOpensAt
+	outage := t.Kind == Group && t.Circuits[t.Host].open()
 	switch {
 	case m.inStream() && outage && passed(m.ExpireAt, w.Now):
 		return []State{"", Expired}
 	case m.inStream() && (w.Restored && t.Kind == Endpoint || outage):
 		return []State{"", Waiting}
-	case m.is(Waiting) && (t.Disabled || outage) && m.Requests == 0 && t.Health.Last.Sub(m.Due) < 5*time.Second:
+	case m.is(Waiting) && (t.Disabled || outage) && m.Requests == 0 && t.circuitOf(m).Last.Sub(m.Due) < 5*time.Second:
 		return []State{Waiting, ""} // it came as the target stopped taking events
 	case !m.Listed():
 		return []State{""}
 	case t.mayBeExhausted(m):
 		return []State{m.State, DeadLetter}
-	case m.is(Expired) && m.Requests > 0 && !passed(m.ExpireAt, m.Ended):
+	case m.is(Expired) && m.Requests > 0 && !m.Late:
 		return []State{Expired, DeadLetter} // it had failed, and the lifetime has cut its retries short
 	}
 	return []State{m.State}
@@ -105,7 +105,13 @@ func (w *World) Facts() map[Fact][]string {
 		w.show(c, want)
 	}
 	for _, row := range w.Rows {
-		want[Fact{Event: row.Event, What: "row"}] = []string{strings.Join(append([]string{row.State}, row.Changes...), " ")}
+		f, states := Fact{Event: row.Event, What: "row"}, []string{row.State}
+		if row.Kept && row.State == "published" {
+			states = append(states, "cancelled") // the relays also ask about a row from just before the restored point
+		}
+		for _, state := range states {
+			want[f] = append(want[f], strings.Join(append([]string{state}, row.Changes...), " "))
+		}
 	}
 	return want
 }

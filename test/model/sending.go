@@ -43,10 +43,21 @@ type Request struct {
 	Secrets          [2]int // the numbers of the secrets that have signed it, the newer one first
 }
 
-// Health is what Sealane has seen of a receiver since its last delivery.
+// Circuit is what Sealane has seen of one host since its last delivery there. Messages that keep a former host wait for
+// that host's circuit, and do not hold up the others.
+type Circuit struct {
+	Failures, Stranded int       // in a row; and how many of the last ones have left their message waiting for a verdict
+	Last, Asked        time.Time // the last failure, and the last harmless request that may have had no answer
+}
+
+// open reports whether the circuit may be open.
+func (c Circuit) open() bool { return c.Failures >= circuitOpensAt }
+
+func (t *Target) circuitOf(m *Message) Circuit { return t.Circuits[t.policyOf(m).Host] }
+
+// Health is what Sealane has seen of a target since its last delivery, at any host.
 type Health struct {
-	Failures, Stranded      int       // in a row; and how many of the last ones have left their message waiting for a verdict
-	Since, Last, Asked      time.Time // the first failure, the last, and the last harmless request that may have had no answer
+	Since                   time.Time // the first failure
 	GoneSince               time.Time // it has answered nothing but 410 since then,
 	GoneFor                 []string  // for these events
 	Interrupted             bool      // at some time since the first failure, there was nothing that could be sent
@@ -100,18 +111,25 @@ func (w *World) forbidden(c *Customer, t *Target, m *Message) error {
 
 // ahead returns a message that holds up another one with its ordering key, or nil. One that is being retried, or is
 // uncertain, comes first. The others go in the order in which they became due, and then in that of their acceptance.
-// Messages that are sent again keep the order of their events, and only among themselves.
+// Messages that are sent again keep the order of their events, and only among themselves. A recover also puts those that
+// it makes due back into that order, even one that is being retried.
 func (w *World) ahead(c *Customer, t *Target, m *Message) *Message {
-	key := c.Event(m.Event).OrderingKey
-	if key == "" || m.started() {
+	e := c.Event(m.Event)
+	if e.OrderingKey == "" {
 		return nil
 	}
 	for _, other := range t.Messages {
-		if other == m || !other.Queued() || c.Event(other.Event).OrderingKey != key {
+		if other == m || !other.Queued() || c.Event(other.Event).OrderingKey != e.OrderingKey {
+			continue
+		}
+		if m.Recovery != 0 && other.Recovery == m.Recovery && m.Rescheduled.IsZero() && other.Rescheduled.IsZero() {
+			if cmp.Or(c.Event(other.Event).At.Compare(e.At), other.Turn-m.Turn) < 0 {
+				return other
+			}
 			continue
 		}
 		earlier := cmp.Or(other.Due.Compare(m.Due), other.Turn-m.Turn) < 0
-		if other.started() || other.Round == m.Round && earlier {
+		if !m.started() && (other.started() || other.Round == m.Round && earlier) {
 			return other
 		}
 	}
@@ -124,8 +142,9 @@ func (m *Message) started() bool { return m.is(Uncertain) || !m.RetryBy.IsZero()
 func (w *World) Owed() (owed []Request) {
 	for _, c := range ByName(w.Customers) {
 		for t, m := range c.messages() {
-			unanswered := min(max(t.Health.Asked.Sub(t.Health.Last), 0), riskEvery)
-			awaitsTrial := t.Health.Failures >= circuitOpensAt && w.Now.Before(t.Health.Last.Add(unanswered+trialEvery))
+			circuit := t.circuitOf(m)
+			unanswered := min(max(circuit.Asked.Sub(circuit.Last), 0), riskEvery)
+			awaitsTrial := circuit.open() && w.Now.Before(circuit.Last.Add(unanswered+trialEvery))
 			// After a restart, a group waits for a lease's length before it delivers a message that may crash its worker.
 			awaitsTrial = awaitsTrial || t.Kind == Group && t.Health.Quiet
 			due := m.Queued() && !w.Now.Before(m.RetryBy) && !awaitsTrial && w.Receivers[t.policyOf(m).Host] != Away
@@ -170,8 +189,10 @@ func (w *World) Arrive(r Request, answer Behaviour) error {
 	if err := w.forbidden(c, t, m); err != nil {
 		return err
 	}
-	pause := w.Now.Sub(t.Health.Last)
-	if w.asksInVain(t) && t.Health.Stranded >= circuitOpensAt && r.Host == t.Host && pause > roundTrip && pause < riskEvery {
+	circuit := t.circuitOf(m)
+	pause := w.Now.Sub(circuit.Last)
+	stranded := circuit.Stranded >= circuitOpensAt && r.Host == t.Host
+	if stranded && w.asksInVain(t, r.Host) && pause > roundTrip && pause < riskEvery {
 		return errors.New("the receiver has answered no harmless request")
 	}
 	if want := w.request(c, t, m); r != want {
@@ -182,9 +203,9 @@ func (w *World) Arrive(r Request, answer Behaviour) error {
 	return nil
 }
 
-func (w *World) asksInVain(t *Target) bool {
+func (w *World) asksInVain(t *Target, host string) bool {
 	holds := t.Has(func(m *Message) bool { return t.policyOf(m).OnUnknown == Hold })
-	return holds && t.Kind.Webhook() && t.Health.Failures >= circuitOpensAt && w.Receivers[t.Host] == Hanging
+	return holds && t.Kind.Webhook() && t.Circuits[host].open() && w.Receivers[host] == Hanging
 }
 
 // answered applies the answer to a request.
@@ -201,7 +222,8 @@ func (w *World) answered(c *Customer, t *Target, m *Message, answer Behaviour) {
 	if answer == Healthy {
 		w.end(c, t, m, Delivered)
 		// A failure at the same moment may still have disabled the target.
-		t.Health = Health{MayDisable: t.Health.MayDisable || t.DisableAfter > 0 && t.Health.Failures > 0}
+		t.Health = Health{MayDisable: t.Health.MayDisable || t.DisableAfter > 0 && len(t.Circuits) > 0}
+		delete(t.Circuits, t.policyOf(m).Host)
 		return
 	}
 	if answer == Hanging {
@@ -210,7 +232,7 @@ func (w *World) answered(c *Customer, t *Target, m *Message, answer Behaviour) {
 	}
 	// An endpoint that refuses a message may refuse all of them, as with a wrong secret, so it gets retries too.
 	permanent := answer == Refusing && t.Kind != Endpoint
-	if (answer == Failing || answer == Hanging && t.Kind.Webhook()) && t.Health.Failures < circuitOpensAt-1 {
+	if (answer == Failing || answer == Hanging && t.Kind.Webhook()) && t.circuitOf(m).Failures < circuitOpensAt-1 {
 		m.Counted++
 	}
 	// A message that has waited for long, as in an outage, may be further along its schedule than its requests say.
@@ -247,15 +269,22 @@ func (t *Target) mayBeExhausted(m *Message) bool {
 // after an hour of nothing but 410 for at least three messages. It must do so unless nothing was tried for a while.
 // Throttling also slows the target down as an open circuit does.
 func (w *World) noteFailure(t *Target, m *Message, answer Behaviour) {
-	h := &t.Health
-	h.Stranded = min(h.Stranded, h.Failures) + 1
+	circuit := t.circuitOf(m)
+	circuit.Stranded++
 	if answer != Hanging || t.policyOf(m).OnUnknown != Hold || t.policyOf(m).Host != t.Host {
-		h.Stranded = 0
+		circuit.Stranded = 0
 	}
-	if t.Kind != Group || m.Requests == 1 || h.Failures == 0 { // a group counts each run of a message once
-		h.Failures++
+	if t.Kind != Group || m.Requests == 1 || circuit.Failures == 0 { // a group counts each run of a message once
+		circuit.Failures++
 	}
-	h.Last = w.Now
+	h := &t.Health
+	if answer == Throttling {
+		circuit.Failures += circuitOpensAt
+		h.Interrupted = true
+	}
+	circuit.Last = w.Now
+	t.Circuits[t.policyOf(m).Host] = circuit
+
 	h.GoneSince = cmp.Or(h.GoneSince, w.Now)
 	if !slices.Contains(h.GoneFor, m.Event) {
 		h.GoneFor = append(h.GoneFor, m.Event)
@@ -263,10 +292,6 @@ func (w *World) noteFailure(t *Target, m *Message, answer Behaviour) {
 	if answer != Gone {
 		h.GoneSince = time.Time{}
 		h.GoneFor = nil
-	}
-	if answer == Throttling {
-		h.Failures += circuitOpensAt
-		h.Interrupted = true
 	}
 	h.Since = cmp.Or(h.Since, w.Now)
 	after := t.DisableAfter
@@ -281,6 +306,9 @@ func (w *World) noteFailure(t *Target, m *Message, answer Behaviour) {
 
 // end gives a message a final state.
 func (w *World) end(c *Customer, t *Target, m *Message, state State) {
+	if state == Expired {
+		m.Late = !w.lifetimeOver(c, t, m)
+	}
 	m.State = state
 	m.Ended = w.Now
 	switch {
@@ -297,7 +325,7 @@ func (w *World) end(c *Customer, t *Target, m *Message, state State) {
 // deadLetter reports whether a message is a dead letter. What a webhook's lifetime has ended is one like any other,
 // although its state is Expired. A sender's expire_at and a group's lifetime mean "not late", so they make none.
 func (w *World) deadLetter(t *Target, m *Message) bool {
-	outage := m.failure() == Expired && t.Kind.Webhook() && !passed(m.ExpireAt, m.Ended)
+	outage := m.failure() == Expired && t.Kind.Webhook() && !m.Late
 	return m.failure() == DeadLetter || outage && w.Upgraded
 }
 

@@ -65,7 +65,7 @@ const (
 // Do makes a step. Unless the answer is Accepted, nothing has changed. The step must be one that a user could make now:
 // for example, a replay needs a message whose ID somebody knows.
 func (w *World) Do(step Step) Answer {
-	answer := w.do(step)
+	answer := w.archive(step)
 	w.settle()
 	return answer
 }
@@ -79,6 +79,7 @@ func (w *World) do(step Step) Answer {
 	switch {
 	case c == nil:
 		return "NAMESPACE_NOT_FOUND"
+	case w.repeating(): // its caller had the right
 	case who.By != ByPlatform && (c.suspended() || c.Revoked[who.By]):
 		return "CREDENTIAL_INVALID"
 	case rank[who.By] < rank[weakestKey(step)]:
@@ -115,7 +116,7 @@ func weakestKey(step Step) Caller {
 func worksWhileSuspended(step Step) bool {
 	switch step.(type) {
 	case SaveFile, Purge, Erase, Cancel, Reschedule, RevokeKey, SetQuota, ApplyDefaults,
-		PauseCustomer, ResumeCustomer, DeleteCustomer, RestoreCustomer:
+		PauseCustomer, ResumeCustomer, DeleteCustomer, EndGrace, RestoreCustomer:
 		return true
 	}
 	return false

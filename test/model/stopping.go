@@ -42,7 +42,7 @@ func (s Pause) do(w *World, _ *Customer, t *Target) Answer {
 func (w *World) onHold(c *Customer, t *Target, by Caller) bool {
 	paused := t.Paused && t.PausedBy == ByPlatform
 	closed := t.Closed && t.ClosedBy == ByPlatform
-	return (paused || closed) && by != ByPlatform || by == ByLink && w.halted(c)
+	return (paused || closed) && by != ByPlatform || by == ByLink && w.halted(c) && !w.repeating()
 }
 
 // Resume lifts a pause, and enables a disabled target. With SkipMissed, that target skips what waits in the stream.
@@ -73,6 +73,7 @@ func (t *Target) enable() {
 	if t.Disabled {
 		t.Disabled = false
 		t.Health = Health{}
+		clear(t.Circuits)
 	}
 }
 
@@ -80,7 +81,7 @@ func (t *Target) enable() {
 type ResetCircuit struct{ At }
 
 func (ResetCircuit) do(_ *World, _ *Customer, t *Target) Answer {
-	t.Health.Failures = 0
+	clear(t.Circuits)
 	return Accepted
 }
 
@@ -98,6 +99,7 @@ func (s Close) do(w *World, c *Customer, t *Target) Answer {
 	t.Paused = false
 	t.Disabled = false
 	t.Health = Health{}
+	clear(t.Circuits)
 	for _, m := range t.Messages {
 		if m.is(Waiting) || m.is(Uncertain) && t.policyOf(m).OnUnknown == Retry {
 			w.end(c, t, m, DeadLetter)
@@ -106,7 +108,8 @@ func (s Close) do(w *World, c *Customer, t *Target) Answer {
 	return Accepted
 }
 
-// Delete removes a target. If anything waits, that needs Force, and makes dead letters. A webhook's messages stay readable.
+// Delete removes a target. If anything waits, that needs Force unless the deletion is repeated, and makes dead letters.
+// A webhook's messages stay readable.
 type Delete struct {
 	At
 	Force bool
@@ -118,7 +121,7 @@ func (s Delete) do(w *World, c *Customer, t *Target) Answer {
 	switch {
 	case w.onHold(c, t, s.Side()), t.StaysOff && s.Side() != ByPlatform:
 		return "ON_HOLD"
-	case t.Has(exporting), !s.Force && t.Has(waits):
+	case t.Has(exporting), !s.Force && !w.repeating() && t.Has(waits):
 		return "IN_USE"
 	}
 	t.Deleted = true

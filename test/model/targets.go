@@ -88,6 +88,7 @@ func (s Apply) do(w *World, c *Customer) Answer {
 	}
 	t := &Target{Name: s.Target, Kind: s.Kind, Settings: s.Settings, DefaultVersion: w.Platform.DefaultVersion}
 	t.Old = !w.Upgraded
+	t.Circuits = map[string]Circuit{}
 	if former := c.Targets[s.Target]; former != nil {
 		t.Messages = former.Messages // a webhook goes on with the history of its name
 	}
@@ -106,8 +107,9 @@ func (s Apply) do(w *World, c *Customer) Answer {
 }
 
 func (t *Target) change(to Settings) {
-	if to.Host != t.Host {
-		t.Health.Failures = 0 // the new receiver has not failed
+	waitsThere := func(m *Message) bool { return m.Queued() && m.Policy.Host == to.Host }
+	if to.Host != t.Host && !t.Has(waitsThere) {
+		delete(t.Circuits, to.Host) // the new receiver has not failed
 	}
 	t.Settings = to
 	for _, m := range t.Messages {
@@ -202,6 +204,7 @@ type SaveFile struct{ At }
 func (SaveFile) do(w *World, c *Customer, t *Target) Answer {
 	w.File = &File{Customer: c.Name, Owner: c.Owner, Target: *t}
 	w.File.Target.Messages = nil
+	w.File.Target.Circuits = nil
 	return Accepted
 }
 

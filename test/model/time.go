@@ -41,11 +41,18 @@ func (w *World) Outage(now time.Time) {
 }
 
 // age counts the time since the Clock against a message's lifetime. That begins when the message is due and has its turn.
-// The default lifetime does not run while sending is stopped, but a written one does.
+// The default lifetime does not run while sending is stopped, but a written one does. Neither runs after the message's
+// expire_at, so that its age tells which of the two has ended it.
 func (w *World) age(c *Customer, t *Target, m *Message) {
-	elapsed := max(0, w.Now.Sub(latest(w.Clock, m.Due)))
+	until := w.Now
+	if passed(m.ExpireAt, until) {
+		until = m.ExpireAt
+	}
+	elapsed := max(0, until.Sub(latest(w.Clock, m.Due)))
 	switch {
 	case t.Kind.Webhook() && w.ahead(c, t, m) != nil:
+		m.Age = 0
+		m.AgeStopped = 0
 	case !w.stopped(c, t):
 		m.Age += elapsed
 	case t.policyOf(m).Lifetime > 0:
@@ -73,7 +80,7 @@ func (w *World) settle() {
 	w.relay()
 	for _, c := range ByName(w.Customers) {
 		if passed(c.SuspendedUntil, w.Now) && !w.Restored {
-			w.remove(c)
+			w.archive(EndGrace{For{Customer: c.Name}})
 			continue
 		}
 		byTime := func(a, b *Event) int { return a.At.Compare(b.At) }
@@ -109,8 +116,12 @@ func (w *World) settle() {
 		for _, t := range c.Targets {
 			idle := w.stopped(c, t) || !t.Has(func(m *Message) bool { return m.Queued() && w.forbidden(c, t, m) == nil })
 			t.Health.Interrupted = t.Health.Interrupted || idle && !t.Health.Since.IsZero()
-			if w.asksInVain(t) {
-				t.Health.Asked = w.Now
+			for host, circuit := range t.Circuits {
+				if !w.asksInVain(t, host) {
+					continue
+				}
+				circuit.Asked = w.Now
+				t.Circuits[host] = circuit
 				t.Health.MayDisable = t.Health.MayDisable || t.DisableAfter > 0 && w.Now.Sub(t.Health.Since) >= t.DisableAfter
 			}
 		}
@@ -122,12 +133,11 @@ func (w *World) settle() {
 
 // outOfTime reports whether a message may no longer be sent. A Reader gets an event even after its expire_at.
 func (w *World) outOfTime(c *Customer, t *Target, m *Message) bool {
-	switch written := t.policyOf(m).Lifetime; {
-	case t.Kind == Reader:
-		return false
-	case passed(m.ExpireAt, w.Now):
-		return true
-	case written > 0:
+	return t.Kind != Reader && (passed(m.ExpireAt, w.Now) || w.lifetimeOver(c, t, m))
+}
+
+func (w *World) lifetimeOver(c *Customer, t *Target, m *Message) bool {
+	if written := t.policyOf(m).Lifetime; written > 0 {
 		return m.Age >= written
 	}
 	return t.Kind.Webhook() && m.Age-m.AgeStopped >= 3*day || w.abandoned(c, t) && m.Held >= 30*day
@@ -192,7 +202,7 @@ const forever = 100 * 365 * day
 // dealt with it, but a customer's webhook keeps it for only 30 days, so that a dead one keeps no personal data for ever.
 func (w *World) failureKeptFor(c *Customer, t *Target, m *Message) time.Duration {
 	dealtWith := !m.failed() || m.Exported || c.Event(m.Event).Erased || t.covered(m) || t.Deleted
-	meant := m.is(Expired) && (passed(m.ExpireAt, m.Ended) || m.Policy.Lifetime > 0)
+	meant := m.is(Expired) && (m.Late || m.Policy.Lifetime > 0)
 	switch {
 	case w.protected(c):
 		return forever

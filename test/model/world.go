@@ -16,13 +16,18 @@ type World struct {
 
 	// A restore takes back none of the following.
 	Backup     *Cluster
+	Archived   bool                 // the log archive leads from the Backup to this cluster
+	Later      []Change             `json:"-"` // what that archive has
+	Undone     []Change             `json:"-"` // what waits for RepeatChanges
+	FirstMade  time.Time            // of the change that is being repeated
 	Receivers  map[string]Behaviour // by host
 	IDs        map[string]string    // the ID under which each event is known
 	Acted      map[string]bool      // the receiver may have acted on the event, by customer, target and event
 	File       *File
 	Rows       []*OutboxRow
 	HadOutage  bool
-	Serial     int            // the number that was last given to an owner, an event or a message
+	Serial     int            // the number that was last given to an event or a message
+	Owners     int            // how many customers have signed up
 	Secrets    map[string]int // how many secrets were generated, by customer and target
 	Departures []Departure
 }
@@ -79,6 +84,7 @@ type Event struct {
 	Delayed        bool      // it has not entered the stream yet
 	Cancelled      bool      // while it was delayed
 	Restored       bool      // it was delayed in the backup from which the cluster was restored
+	Again          bool      // a restore had lost it
 	Turn           int       // its place in the stream
 	Old            bool      // it entered the stream before the upgrade
 	WithdrawnBy    struct{ Platform, Customer bool }
@@ -110,7 +116,8 @@ type Target struct {
 	Old                                    bool    // it was created before the upgrade
 
 	Health   Health
-	Messages []*Message // oldest first
+	Circuits map[string]Circuit // by host
+	Messages []*Message         // oldest first
 }
 
 type Kind string
@@ -141,6 +148,7 @@ type Message struct {
 	Counted  int       // the requests that certainly used up an attempt
 	RetryBy  time.Time // the latest time of the next retry
 	MayRetry bool      // an operator has allowed a retry in spite of an unknown outcome
+	Recovery int       // the round of the last recover that has put it back into its original order
 
 	// What the receiver may have.
 	Had          bool // it was delivered, in this run or an earlier one
@@ -154,6 +162,7 @@ type Message struct {
 	Unread              bool      // the target has not come past the event in the stream, even if it will not get it
 	Earlier             State     // how its last failed run has ended, if it was replayed
 	FailedAt            time.Time // and when
+	Late                bool      // it has last expired by its expire_at, and not by its lifetime
 	Rescheduled         time.Time // when it last was
 	Lifted              bool      // the present replay has lifted its expire_at, which holds again if the replay is cancelled
 	Final               bool      // the platform has cancelled or skipped it, so a customer cannot ask for its event
@@ -204,6 +213,10 @@ func Clone[T any](value *T) *T {
 	text, err := json.Marshal(value)
 	if err := errors.Join(err, json.Unmarshal(text, copied)); err != nil {
 		panic(err)
+	}
+	if w, ok := any(copied).(*World); ok { // JSON cannot name a step's type, and nothing alters a change
+		w.Later = slices.Clone(any(value).(*World).Later)
+		w.Undone = any(value).(*World).Undone
 	}
 	return copied
 }

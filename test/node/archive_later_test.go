@@ -5,7 +5,6 @@ import (
 	"maps"
 	"math/rand/v2"
 	"net/http"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -21,10 +20,7 @@ import (
 )
 
 // operator makes the changes that a restore can undo. Each call reports whether the cluster has accepted it.
-type operator struct {
-	*streamer
-	urls map[string]string // the operator's own record of each destination's newest URL
-}
+type operator struct{ *streamer }
 
 // try makes a call that the cluster may refuse, and waits for the end of its operation if it starts one.
 func (o *operator) try(namespace, call, body string) bool {
@@ -72,7 +68,7 @@ func (o *operator) deleteDestination(namespace, name string) bool {
 // changeSomething makes one random request. Many are refused, or change nothing.
 func (o *operator) changeSomething(random *rand.Rand) {
 	namespace, name := []string{"acme", "globex"}[random.IntN(2)], []string{"a", "b"}[random.IntN(2)]
-	switch random.IntN(20) {
+	switch random.IntN(32) {
 	case 0, 1:
 		o.createNamespace(namespace)
 	case 2:
@@ -88,63 +84,65 @@ func (o *operator) changeSomething(random *rand.Rand) {
 	case 7:
 		o.run("", `"%s_cluster":{}`, []string{"pause", "resume"}[random.IntN(2)])
 	case 8, 9, 10, 11:
-		if url := fmt.Sprint("https://example.test/", random.IntN(3)); o.applyURL(namespace, name, url) {
-			o.urls[namespace+"/"+name] = url
-		}
+		o.applyURL(namespace, name, fmt.Sprint("https://example.test/", random.IntN(3)))
 	case 12, 13, 14:
 		o.switchOff(namespace, name, random.IntN(2) == 0)
 	case 15:
 		o.deleteDestination(namespace, name)
 	case 16, 17:
 		o.run(namespace, `"resume_lane":{"destination":%q}`, name)
+	case 18, 19:
+		o.try(namespace, "PUT streams/events", fmt.Sprintf(`{"max_bytes":%d}`, (1+random.IntN(3))<<30))
+	case 20:
+		o.run(namespace, `"delete_stream":{"stream":"events","force":true}`)
+	case 21, 22, 23:
+		const endpoint = `{"profile":"customer","http":{"url":"https://example.test/"},` +
+			`"subscribe":{"stream":"events","event_types":["type%d"]}}`
+		o.try(namespace, "PUT destinations/"+name, fmt.Sprintf(endpoint, random.IntN(2)))
+	case 24:
+		o.try(namespace, "POST destinations/"+name+":rotateSecret", `{"reason":"test","force":true}`)
+	case 25:
+		const group = `{"stream":"events","type":"stream","max_retries":%d}`
+		o.try(namespace, "PUT subscriptions/workers", fmt.Sprintf(group, 1+random.IntN(3)))
+	case 26:
+		o.try("", "POST apiKeys", keyBody(namespace, name, "reader"))
+	case 27:
+		keys := rest(o.streamer, &sealanev1.ListApiKeysResponse{}, "GET apiKeys?all_namespaces=true", "").ApiKeys
+		if len(keys) > 0 {
+			o.try("", "POST apiKeys/"+keys[random.IntN(len(keys))].Id+":revoke", `{"reason":"test"}`)
+		}
+	case 28:
+		const platform = `{"deletion_grace":"604800s","endpoint_defaults":{"http":{"timeout":"%ds"}}}`
+		o.try("", "PUT platform", fmt.Sprintf(platform, 5+random.IntN(3)))
+	case 29:
+		o.run("", `"apply_endpoint_defaults":{"all_namespaces":true}`)
 	default: // a script that repeats its operation ID, which has an effect only once
 		o.runAs(fmt.Sprint("script-", name, random.IntN(2)), namespace, `"pause_lane":{"destination":%q}`, name)
 	}
-}
-
-// repeat does what a row of the list says, apart from a resume of the cluster.
-func (o *operator) repeat(c backup.Change) (accepted bool) {
-	subject, parts, _ := strings.Cut(strings.TrimPrefix(c.Of, "the name of "), ": ")
-	name, isDestination := strings.CutPrefix(subject, "destination ")
-	creates := c.Kind == "creation" || c.Kind == "reuse"
-	switch {
-	case isDestination && (creates || strings.Contains(parts, "new URL")):
-		return o.applyURL(c.Namespace, name, o.urls[c.Namespace+"/"+name])
-	case isDestination && strings.HasPrefix(parts, "switched"):
-		return o.switchOff(c.Namespace, name, parts == "switched off")
-	case isDestination && c.Kind == "deletion":
-		return o.deleteDestination(c.Namespace, name)
-	case isDestination && (c.Kind == "pause" || c.Kind == "resume"):
-		return o.run(c.Namespace, `"%s_lane":{"destination":%q}`, c.Kind, name)
-	case subject == "the namespace" && creates:
-		return o.createNamespace(c.Namespace)
-	case subject == "the namespace" && (c.Kind == "pause" || c.Kind == "resume"):
-		return o.run("", `"%s_namespace":{"namespace":%q}`, c.Kind, c.Namespace)
-	case subject == "the namespace, with a grace":
-		return o.try("", "DELETE namespaces/"+c.Namespace+"?reason=test", "")
-	case subject == "the namespace, for good":
-		return o.try("", "DELETE namespaces/"+c.Namespace+"?reason=test&now=true", "")
-	case subject == "the namespace was restored after its deletion":
-		return o.run("", `"restore_namespace":{"namespace":%q}`, c.Namespace)
-	case subject == "the cluster":
-		return o.run("", `"pause_cluster":{}`)
-	}
-	return false
 }
 
 // observe describes the state. It restores the deleted namespaces, to look into them too.
 func (o *operator) observe() []string {
 	state := map[string]any{"paused": rest(o.streamer, &sealanev1.Cluster{}, "GET cluster", "").PausedByOperator}
 	for _, n := range rest(o.streamer, &sealanev1.ListNamespacesResponse{}, "GET namespaces", "").Namespaces {
-		state[n.Name] = fmt.Sprintf("deleted %t, paused %t", n.Suspended != nil, n.Paused != nil)
+		state[n.Name] = fmt.Sprintf("of %s, deleted %t, paused %t", n.Created, n.Suspended != nil, n.Paused != nil)
 		o.run("", `"restore_namespace":{"namespace":%q}`, n.Name)
 		in := inNamespace(n.Name)
 		for _, d := range rest(o.streamer, &sealanev1.ListDestinationsResponse{}, "GET destinations", "", in...).Destinations {
 			lanes := rest(o.streamer, &sealanev1.ListLanesResponse{}, "GET lanes?destination="+d.Name, "", in...).Lanes
 			paused := slices.ContainsFunc(lanes, func(l *sealanev1.Lane) bool { return l.Gate == sealanev1.Gate_PAUSED })
-			state[n.Name+"/"+d.Name] = fmt.Sprintf("%s, off %t, paused %t", d.GetHttp().GetUrl(), d.GetSwitchedOff(), paused)
+			d.Version, d.CreatedAt, d.CreatedBy, d.FirstAppliedAt = 0, nil, "", nil
+			state[n.Name+"/"+d.Name] = fmt.Sprintf("paused %t, %s", paused, d)
+		}
+		for _, s := range rest(o.streamer, &sealanev1.ListStreamsResponse{}, "GET streams", "", in...).Streams {
+			state[n.Name+"/stream "+s.Name] = s.MaxBytes
+		}
+		for _, s := range rest(o.streamer, &sealanev1.ListSubscriptionsResponse{}, "GET subscriptions", "", in...).Subscriptions {
+			state[n.Name+"/subscription "+s.Name] = fmt.Sprint(s.Stream, s.EventTypes, s.GetMaxRetries())
 		}
 	}
+	state["keys"] = rest(o.streamer, &sealanev1.ListApiKeysResponse{}, "GET apiKeys?all_namespaces=true", "")
+	state["defaults"] = rest(o.streamer, &sealanev1.Platform{}, "GET platform", "").EndpointDefaults
 	var lines []string
 	for _, key := range slices.Sorted(maps.Keys(state)) {
 		lines = append(lines, fmt.Sprint(key, ": ", state[key], "\n"))
@@ -163,8 +161,9 @@ func TestRepeatingTheLaterChangesGivesTheLostState(t *testing.T) {
 }
 
 func repeatLaterChanges(t *testnode.T, random *rand.Rand) {
-	c := startArchived(t, 1)
-	live := &operator{streamer: c.through("n1"), urls: map[string]string{}}
+	key := t.WithClusterKey()
+	c := startArchived(t, 1, key)
+	live := &operator{c.through("n1")}
 	live.put("platform", `{"deletion_grace": "604800s"}`)
 	live.createNamespace("acme")
 	live.createNamespace("globex")
@@ -174,7 +173,7 @@ func repeatLaterChanges(t *testnode.T, random *rand.Rand) {
 	t.Pause(10 * time.Second)
 	point := time.Now()
 	t.Pause(time.Second)
-	for range 80 {
+	for range 120 {
 		live.changeSomething(random)
 	}
 	c.awaitArchive("n1")
@@ -183,21 +182,22 @@ func repeatLaterChanges(t *testnode.T, random *rand.Rand) {
 	c.destroy()
 	c.Mend()
 
-	s, report := c.restore(backup.Goal{Until: point})
-	restored, resumes := &operator{streamer: s, urls: live.urls}, 1
-	for _, change := range report.Later.Changes {
-		t.Log(change.Kind, change.Namespace, change.Of)
-		if strings.Contains(change.Of, "a second `cluster resume`") {
-			resumes++
-		} else if !restored.repeat(change) {
-			t.Fatalf("%+v cannot be repeated", change)
+	s, _ := c.restore(backup.Goal{Until: point}, key)
+	s.refused("POST operations", operationBody(`"resume_cluster":{"force":true}`), "CHANGES_UNDONE", "repeat-changes")
+	s.operate(`"repeat_changes":{}`)
+	expect(s, "the restore's pause", rest(s, &sealanev1.Cluster{}, "GET cluster", "").Paused, true)
+	s.operate(`"resume_cluster":{}`)
+	got := (&operator{s}).observe()
+	for _, line := range want {
+		if !slices.Contains(got, line) {
+			t.Errorf("the restored cluster lacks %s", line)
 		}
 	}
-	expect(s, "the restore's pause", rest(s, &sealanev1.Cluster{}, "GET cluster", "").Paused, true)
-	for range resumes {
-		s.operate(`"resume_cluster":{}`)
+	for _, line := range got {
+		if !slices.Contains(want, line) {
+			t.Errorf("only the restored cluster has %s", line)
+		}
 	}
-	expect(s, "the state", restored.observe(), want)
 }
 
 func rowsOf(later *backup.Later) (rows []string) {
@@ -211,7 +211,7 @@ func TestLaterChangesHaveReversalsAndFilters(t *testing.T) {
 	t.Parallel()
 	testnode.Simulate(t, func(t *testnode.T) {
 		c := startArchived(t, 1, func(cfg *server.Config) { cfg.Shards = 4 })
-		o := &operator{streamer: c.through("n1")}
+		o := &operator{c.through("n1")}
 		o.put("platform", `{"deletion_grace": "120s"}`)
 		for _, name := range []string{"acme", "globex"} {
 			o.createNamespace(name)
@@ -239,20 +239,18 @@ func TestLaterChangesHaveReversalsAndFilters(t *testing.T) {
 		t.Pause(3 * time.Minute)
 
 		_, report := c.restore(backup.Goal{Until: point})
-		rows, began := rowsOf(report.Later), regexp.MustCompile(`2026-\S+Z`)
-		for i, row := range rows {
-			rows[i] = began.ReplaceAllString(row, "THEN")
-		}
-		expect(o.streamer, "the later changes", rows, []string{
+		expect(o.streamer, "the later changes", rowsOf(report.Later), []string{
 			"cancellation  messages of all namespaces (--accepted-after 1999-12-31T00:00:00Z), by operation withdraw",
-			`cancellation globex messages of all destinations (--event-type "order.*" --accepted-before THEN --include-held), ` +
+			`cancellation globex messages of all destinations (--event-type "order.*" --include-held), ` +
 				"by operation bad",
-			`cancellation globex messages of all destinations (--event-type "order.*" --accepted-before THEN --include-held --undo), ` +
+			`cancellation globex messages of all destinations (--event-type "order.*" --include-held --undo), ` +
 				"by operation good",
 			"change globex destination hook: switched off",
 			"change globex destination hook: switched on",
 			"pause default destination d",
 			"resume default destination d",
+			"pause  the cluster",
+			"resume  the cluster",
 			"deletion acme the namespace, with a grace",
 			"change acme the namespace was restored after its deletion",
 			"deletion acme the namespace, with a grace",

@@ -95,18 +95,20 @@ func TestRestoreToBeforeAMistake(t *testing.T) {
 		const counts = "1 cancellation, 3 changes, 1 creation, 3 deletions, 2 erasures, 1 purge, 2 reuses"
 		status := rest(restored, &sealanev1.Cluster{}, "GET cluster", "")
 		s.equal("the counts", status.Restored.LaterChanges, counts)
-		s.contains("the pause", findingOf(status, "paused").Cause, counts)
+		s.contains("the finding", findingOf(status, "changes_undone").Cause, "12 of the changes")
 
-		expect(s, "erased again", restored.erase("e2", `"event_ids":["`+ofUser+`"]`).Progress.Applied, 1)
-
-		// The cancellation can be repeated, although the old cluster may have sent the messages.
-		cancel := func(id, option string) *sealanev1.Operation {
-			rest(restored, &sealanev1.Operation{}, "POST operations",
-				fmt.Sprintf(`{"operation_id":%q,"reason":"test","cancel_messages":{"destination":"d"%s}}`, id, option))
-			return restored.awaitEnd(id)
+		restored.operate(`"repeat_changes":{}`)
+		restored.equal("the states", restored.changeStates(), "[LEFT_OUT"+strings.Repeat(" REPEATED", 12)+"]")
+		restored.equal("dead letters", len(restored.deadLetters("")), 1)
+		restored.equal("the erased content is stored", restored.stores("grace") || restored.stores("ada"), false)
+		for _, name := range []string{"leaked", "moved", "off", "forced", "same", "new"} {
+			s.equal(name, restored.getDestination(name).GetHttp(), s.getDestination(name).GetHttp())
 		}
-		s.equal("cancelled without the option", cancel("first", "").Progress.Applied, 0)
-		s.equal("cancelled with it", cancel("second", `,"include_restored":true`).Progress.Applied, len(ids))
+		for _, op := range rest(restored, &sealanev1.ListOperationsResponse{}, "GET operations", "").Operations {
+			s.equal("the operation under its ID", restored.awaitEnd(op.OperationId).OperationId, op.OperationId)
+		}
+		s.equal("a script's repeated request", restored.erase("e2", byErasedUser).Progress.Applied, 1)
+		s.equal("the cancelled messages", restored.states("d"), map[string]int{"CANCELLED": len(ids)})
 		m := restored.message(ids[0])
 		s.equal("state and mark", []any{m.State, m.Generations[0].PossibleDuplicate}, "[CANCELLED true]")
 		checkShards(t, restored.node().n)

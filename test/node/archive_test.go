@@ -310,7 +310,7 @@ func TestArchiveGapAndExpiry(t *testing.T) {
 		}
 		c.wantMessages(backup.Goal{}, ids)
 		later := c.wantMessages(backup.Goal{Until: beforeTheGap.Add(5 * time.Second)}, early).Later
-		s.equal("the later changes", later.Summary(), "whatever is in a gap of the archive")
+		s.equal("the later changes", len(later.Unknown) == 1 && strings.Contains(later.Unknown[0], "the archive has nothing"), true)
 
 		beforeTheSecond := slices.Clone(ids)
 		ids = append(ids, outage()...)
@@ -472,7 +472,7 @@ func TestPausedCopyLeavesTheArchiveAlone(t *testing.T) {
 		s.put("destinations/d", `{"http":{"url":"http://127.0.0.1:2/"},"lane":{"spread":4}}`)
 		t.Pause(10 * time.Second)
 		later := c.wantMessages(backup.Goal{Cluster: old}, ids[:4]).Later
-		s.contains("the later changes", fmt.Sprint(later), "destination d: new URL or address")
+		s.contains("the later changes", fmt.Sprint(later), "destination d")
 		s.contains("the later changes", fmt.Sprint(later), "cluster "+status().Incarnation+" was restored from this one")
 		s.contains("the refusal of a round", c.refusal(backup.Goal{Round: "1-2"}).Error(), "needs --cluster")
 

@@ -126,6 +126,7 @@ var writeCosts = []costRow{
 	{constant, byAdmin, "GetOperation", `{"id": "o"}`},
 	{constant, byAdmin, "WatchOperation", `{"id": "o"}`},
 	{onePage, byAdmin, "ListOperations", `{}`},
+	{onePage, byOperator, "ListUndoneChanges", `{}`},
 	{constant, byAdmin, "resume_lane", `{"destination": "later"}`},
 	{constant, byPortal, "pause_lane", `{"destination": "hook"}`},
 	{constant, byPortal, "resume_lane", `{"destination": "hook"}`},
@@ -181,5 +182,7 @@ var unmeasuredCosts = map[costClass][]string{
 		"delete_stream", "delete_subscription", "delete_namespace",
 		// Its work is that of the operation that it undoes.
 		"cancel_operation",
+		// It needs a restore, and its work is that of the changes.
+		"repeat_changes",
 	},
 }

@@ -23,11 +23,12 @@ var isolationCalls = map[string][]string{
 	"ClusterService/ListInvitations":    {`{}`},
 	"ClusterService/WithdrawInvitation": {`{"node_id": "n9", "reason": "r"}`},
 
-	"ControlService/CreateOperation": nil, // see isolationOperations
-	"ControlService/GetOperation":    {`{"id": "$operation"}`},
-	"ControlService/ListOperations":  {`{}`},
-	"ControlService/WatchOperation":  {`{"id": "$operation"}`},
-	"ControlService/Preflight":       {`{"id": "$dead", "action": "replay"}`},
+	"ControlService/CreateOperation":   nil, // see isolationOperations
+	"ControlService/GetOperation":      {`{"id": "$operation"}`},
+	"ControlService/ListUndoneChanges": {`{}`},
+	"ControlService/ListOperations":    {`{}`},
+	"ControlService/WatchOperation":    {`{"id": "$operation"}`},
+	"ControlService/Preflight":         {`{"id": "$dead", "action": "replay"}`},
 
 	"DefinitionService/PreviewApply": {
 		`{"definitions": [{"apply_subscription": {"name": "copy", "subscription": {"stream": "$stream"}}}]}`,
@@ -146,6 +147,7 @@ var isolationOperations = map[string][]string{
 	"pause_namespace":     {`{"namespace": "$namespace"}`},
 	"resume_namespace":    {`{"namespace": "$namespace"}`},
 	"restore_namespace":   {`{"namespace": "$namespace"}`},
+	"repeat_changes":      {`{}`},
 	"pause_cluster":       {`{}`},
 
 	"add_node": {`{}`}, "remove_node": {`{}`}, "move_replica": {`{}`}, "transfer_leadership": {`{}`}, "snapshot": {`{}`},

@@ -82,7 +82,7 @@ func TestEveryStandstillHasARow(t *testing.T) {
 		replay purge abandon_export cancel_messages repin_messages cancel_operation seek erase
 		delete_subscription delete_stream apply_endpoint_defaults
 		add_node remove_node drain_node activate_node move_replica transfer_leadership snapshot verify_digests
-		upgrade_cluster repair_replicas reset_clock rotate_keys add_shards set_replicas`))
+		upgrade_cluster repair_replicas reset_clock rotate_keys add_shards set_replicas repeat_changes`))
 }
 
 func TestStandstills(t *testing.T) {

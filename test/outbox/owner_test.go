@@ -185,8 +185,9 @@ func TestARestoredClusterInheritsTheTableAtItsResume(t *testing.T) {
 	f.node.Kill()
 	f.commit(order("a", "2"))
 	f.cli(0, resume)
+	restored.awaitPutBack()
 	f.awaitPublished()
-	restored.wantPayloads("a", "2")
+	restored.wantPayloads("a", "1 2")
 
 	f.node.Start("--outbox-database", f.url)
 	f.awaitFinding("so this one takes no rows")
@@ -197,6 +198,9 @@ func TestAPracticeRestoreNeverInherits(t *testing.T) {
 	f := newFixture(t)
 	f.startNode("--outbox-database", f.url).awaitOwner()
 	practice := f.restoreOf()
+	f.commit(order("a", "0"))
+	f.awaitPublished()
+	published := f.rows("payload = '0'")
 	relay, _ := practice.startRelayProcess(practice.node.GRPC)
 	relay.Await(t, "until it is resumed")
 	practice.node.CLI("cluster", "resume", "--reason", "practice")
@@ -209,6 +213,9 @@ func TestAPracticeRestoreNeverInherits(t *testing.T) {
 	f.exec("UPDATE sealane_outbox_relays SET challenged_at = now() - interval '1 hour'")
 	relay, _ = practice.startRelayProcess(practice.node.GRPC)
 	relay.Await(t, "so this one takes no rows")
+	if got := f.rows("payload = '0'"); got != published {
+		t.Errorf("the row is %s, want %s", got, published)
+	}
 	f.node.Start("--outbox-database", f.url)
 	f.audit()
 }

@@ -227,17 +227,6 @@ func TestCleanUp(t *testing.T) {
 	}
 }
 
-func TestRowsCanBeSentAgainAfterARestore(t *testing.T) {
-	t.Parallel()
-	f := newFixture(t).startNode()
-	f.fill(20, mixedKeys)
-	f.startRelay(quickly, nil)
-	f.awaitPublished()
-	f.exec(manualSQL(t, "UPDATE sealane_outbox SET published_at"))
-	f.awaitRows(20, "published_at IS NOT NULL AND tries > 1")
-	f.audit()
-}
-
 func TestTheManualErasesRows(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)

@@ -155,11 +155,12 @@ var calls = map[string]Roles{
 	sealanev1.SubscriptionService_Consume_FullMethodName:            Consumer,
 
 	// The kind of operation is checked too; see operations.
-	sealanev1.ControlService_CreateOperation_FullMethodName: Operator | Admin | Cluster | Platform,
-	sealanev1.ControlService_GetOperation_FullMethodName:    readRoles | Monitor | Cluster | Platform,
-	sealanev1.ControlService_ListOperations_FullMethodName:  readRoles | Monitor | Cluster | Platform,
-	sealanev1.ControlService_WatchOperation_FullMethodName:  readRoles | Monitor | Cluster | Platform,
-	sealanev1.ControlService_Preflight_FullMethodName:       readRoles,
+	sealanev1.ControlService_CreateOperation_FullMethodName:   Operator | Admin | Cluster | Platform,
+	sealanev1.ControlService_GetOperation_FullMethodName:      readRoles | Monitor | Cluster | Platform,
+	sealanev1.ControlService_ListUndoneChanges_FullMethodName: Cluster,
+	sealanev1.ControlService_ListOperations_FullMethodName:    readRoles | Monitor | Cluster | Platform,
+	sealanev1.ControlService_WatchOperation_FullMethodName:    readRoles | Monitor | Cluster | Platform,
+	sealanev1.ControlService_Preflight_FullMethodName:         readRoles,
 
 	// Every role may call GetCluster, because clients use it to find the shards' leaders.
 	sealanev1.ClusterService_GetCluster_FullMethodName: allRoles,
@@ -218,6 +219,7 @@ var operations = map[string]Roles{
 	"add_shards":              Cluster,
 	"set_replicas":            Cluster,
 	"pause_cluster":           Cluster,
+	"repeat_changes":          Cluster,
 	"pause_namespace":         Cluster | Platform,
 	"resume_namespace":        Cluster | Platform,
 	"delete_namespace":        Cluster | Platform,

@@ -37,6 +37,7 @@ var (
 	ErrRotationInProgress  = errors.New("server: a rotation is in progress")
 	ErrRemovesDeadLetters  = errors.New("server: the change would remove dead letters")
 	ErrSecretRetired       = errors.New("server: the signing secret was replaced")
+	ErrChangesUndone       = errors.New("server: the restore has undone changes")
 	ErrOutboxInUse         = errors.New("server: another cluster relays the outbox")
 	ErrCancellationRunning = errors.New("server: messages are still being cancelled")
 	ErrPeer                = errors.New("server: a call to another node failed")

@@ -211,6 +211,7 @@ var errorTable = []Row{
 	{err: catalog.ErrUpgradeRequired, code: codes.FailedPrecondition, Reason: ReasonUpgradeRequired},
 	{err: catalog.ErrStale, code: codes.Aborted, Reason: reasonMembership},
 	{err: ErrCancellationRunning, code: codes.FailedPrecondition, Reason: "CANCELLATION_RUNNING"},
+	{err: ErrChangesUndone, code: codes.FailedPrecondition, Reason: "CHANGES_UNDONE"},
 	{err: ErrOutboxInUse, code: codes.FailedPrecondition, Reason: "OUTBOX_IN_USE"},
 	{err: catalog.ErrNotPaused, code: codes.FailedPrecondition, Reason: "CLUSTER_NOT_PAUSED"},
 	{err: catalog.ErrUnknownCommand, code: codes.Internal, Reason: reasonFailed, internal: true},

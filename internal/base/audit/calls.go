@@ -43,11 +43,12 @@ var objects = map[string]string{
 	"ClusterService/ListInvitations":    notAudited,
 	"ClusterService/WithdrawInvitation": "node",
 
-	"ControlService/CreateOperation": "operation",
-	"ControlService/GetOperation":    notAudited,
-	"ControlService/ListOperations":  notAudited,
-	"ControlService/Preflight":       notAudited,
-	"ControlService/WatchOperation":  notAudited,
+	"ControlService/CreateOperation":   "operation",
+	"ControlService/GetOperation":      notAudited,
+	"ControlService/ListUndoneChanges": notAudited,
+	"ControlService/ListOperations":    notAudited,
+	"ControlService/Preflight":         notAudited,
+	"ControlService/WatchOperation":    notAudited,
 
 	"DefinitionService/PreviewApply": "dry_run", // audited because it can confirm a guessed secret
 

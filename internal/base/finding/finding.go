@@ -55,6 +55,7 @@ const (
 	VotersMissing     Kind = "voters_missing"
 	TooFewCopies      Kind = "too_few_copies"
 	ReplicasDiffer    Kind = "replicas_differ"
+	ChangesUndone     Kind = "changes_undone"
 	Paused            Kind = "paused"
 	PausedByOperator  Kind = "paused_by_operator"
 	NamespacesPaused  Kind = "namespaces_paused"
@@ -243,6 +244,11 @@ var Rules = map[Kind]Rule{
 		Next: "start every node with this binary, and remove a lost one with " +
 			"`sealane cluster remove ID --gone --reason TEXT`; or go back to the old binary, and upgrade to one " +
 			"release after the other",
+	},
+	ChangesUndone: {
+		Shared: true,
+		Next: "look for the mistake in `sealane cluster changes`, and run " +
+			"`sealane cluster repeat-changes --reason TEXT`, naming it with --leave-out",
 	},
 	Paused: {
 		Shared: true,

@@ -43,7 +43,7 @@ func TestOperationsInRemediesHaveAReason(t *testing.T) {
 	for kind, rule := range Rules {
 		for _, command := range regexp.MustCompile("`sealane cluster ([^`]*)`").FindAllStringSubmatch(rule.Next, -1) {
 			words := command[1]
-			onlyReads := words == "status" || words == "disk" || words == "upgrade --dry-run"
+			onlyReads := words == "status" || words == "disk" || words == "changes" || words == "upgrade --dry-run"
 			if !onlyReads && !strings.HasSuffix(words, "--reason TEXT") {
 				t.Errorf("%s: %s would be refused", kind, command[0])
 			}

@@ -62,6 +62,7 @@ func (c *cluster) operation(o *catalog.Operation) {
 		c.setReplicas(o)
 	case controlops.RotateKeys, controlops.ApplyEndpointDefaults: // keyrotation and platformapi record the progress
 	case controlops.CancelSweep, controlops.RecoverSweep: // package operationapi records the progress
+	case controlops.RepeatChanges: // package repeat records the progress
 	}
 	c.finish(o)
 }
@@ -130,9 +131,9 @@ func (c *cluster) finish(o *catalog.Operation) {
 		if t.State == catalog.TargetRejected {
 			rejected++
 		}
-		// Skipped items are outstanding work, except in apply_endpoint_defaults and sweeps, which skip what needs no
-		// change.
-		left := t.Skipped > 0 && o.Kind != controlops.ApplyEndpointDefaults && !o.Kind.Sweeps()
+		// Skipped items are outstanding work, except in the operations that skip what needs no change.
+		left := t.Skipped > 0 && o.Kind != controlops.ApplyEndpointDefaults && o.Kind != controlops.RepeatChanges &&
+			!o.Kind.Sweeps()
 		if o.Kind.Sweeps() && t.Sweep.Left != "" {
 			left := t.Sweep.Left
 			if !o.Params.Each.Undo { // which visits no destination

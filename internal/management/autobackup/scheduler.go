@@ -236,8 +236,11 @@ func (s *Scheduler) logOtherClusters(ctx context.Context, series *backup.Series)
 		return
 	}
 	if len(others) > 0 && !slices.Equal(others, s.foreign) {
-		s.log.Warn("the location holds backups of other clusters, which this one never removes; "+
-			"if this cluster is empty because its data was lost, restore one of them", "clusters", others)
+		text := "the location holds backups of other clusters, which this one never removes"
+		if len(s.groups.Cluster.Restores) == 0 {
+			text += "; if this cluster is empty because its data was lost, restore one of them"
+		}
+		s.log.Warn(text, "clusters", others)
 	}
 	s.foreign = others
 }

@@ -1,56 +1,52 @@
 package backup
 
 import (
+	"cmp"
+	"context"
+	"math"
+
 	"github.com/sealane/sealane/storage"
 )
 
-// scratchState is a group's state with changes that are never committed. Its memory grows with the keys that have
-// changed, and not with the number of writes.
-type scratchState struct {
+// scratchGroup has the copy of the control group's state to which a restore applies the later entries.
+const scratchGroup = math.MaxUint32
+
+// pagedState is a batch for a group's state that is committed in pages, so that its memory is bounded.
+type pagedState struct {
 	*storage.Batch
-	committed *storage.State
-	changed   map[string][]byte // nil for a deleted key
-	written   int               // bytes that were written to the batch, which keeps overwritten values too
+	state *storage.State
+	index uint64 // that the last page was committed at
 }
 
-// scratchSlack is how many bytes of overwritten values a scratchState may keep.
-const scratchSlack = 16 << 20
-
-func newScratchState(committed *storage.State) *scratchState {
-	return &scratchState{Batch: committed.NewBatch(), committed: committed, changed: map[string][]byte{}}
+func newPagedState(state *storage.State, applied uint64) *pagedState {
+	return &pagedState{Batch: state.NewBatch(), state: state, index: applied}
 }
 
-func (s *scratchState) Set(key, value []byte) error {
-	s.changed[string(key)] = append([]byte{}, value...)
-	s.written += len(value)
-	return s.Batch.Set(key, value)
-}
-
-func (s *scratchState) Delete(key []byte) error {
-	s.changed[string(key)] = nil
-	return s.Batch.Delete(key)
-}
-
-// compact moves the changes to a new batch if most of the old batch is overwritten values.
-func (s *scratchState) compact() error {
-	if s.written < 2*s.Bytes()+scratchSlack {
+// commitIfFull commits the page once it is large.
+func (s *pagedState) commitIfFull() error {
+	if s.Bytes() < replayBatchBytes {
 		return nil
 	}
-	s.Batch.Close()
-	s.Batch = s.committed.NewBatch()
-	s.written = 0
-	for key, value := range s.changed {
-		var err error
-		if value == nil {
-			err = s.Batch.Delete([]byte(key))
-		} else {
-			err = s.Batch.Set([]byte(key), value)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
+	return s.commit()
 }
 
-func (s *scratchState) close() { s.Batch.Close() }
+func (s *pagedState) commit() error {
+	s.index++
+	s.SetApplied(s.index)
+	err := s.Commit()
+	s.close()
+	s.Batch = s.state.NewBatch()
+	return err
+}
+
+func (s *pagedState) close() { s.Close() }
+
+// copyFrom adds all records of a state.
+func (s *pagedState) copyFrom(ctx context.Context, from *storage.State) error {
+	return from.Scan(nil, nil, false, func(key, value []byte) (bool, error) {
+		if err := s.Set(key, value); err != nil {
+			return false, err
+		}
+		return true, cmp.Or(s.commitIfFull(), ctx.Err())
+	})
+}

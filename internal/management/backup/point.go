@@ -49,6 +49,7 @@ type Point struct {
 	round          *archive.Round // nil without Round
 	olderBases     []string       // may replace Backup, newest first
 	operationIndex uint64         // the log index at which Operation was registered
+	newest         bool           // the goal has asked for no earlier point
 	stored         []storedChain
 	damage         error     // the error of an unreadable round that the goal may include
 	badBases       []Problem // backups that are newer than Backup, and cannot be restored
@@ -87,7 +88,7 @@ func findPoint(ctx context.Context, location string, search pointSearch) (*Point
 		return nil, fmt.Errorf("%w: %s is one backup; to choose a point, name the location that holds it", ErrNoPoint,
 			location)
 	case all == nil:
-		return &Point{Backup: location}, nil
+		return &Point{Backup: location, newest: true}, nil
 	}
 	clusters := map[string][]Listed{}
 	for _, b := range all {
@@ -128,6 +129,7 @@ func findPoint(ctx context.Context, location string, search pointSearch) (*Point
 		return nil, err
 	}
 	p := points[chosen]
+	p.newest = goal == Goal{Cluster: goal.Cluster}
 	if p.damage != nil {
 		return nil, stoppedAt(p.damage, p.round, p.Backup)
 	}

@@ -67,7 +67,7 @@ type Restored struct {
 	Missing string `json:"missing,omitempty"`
 	// Replayed is set if rounds of the log archive were applied to the backup.
 	Replayed *Replayed `json:"replayed,omitempty"`
-	// Later is set if the log archive has changes from after the restored point.
+	// Later is set if the restore has undone changes, or cannot know whether it has.
 	Later *Later `json:"later,omitempty"`
 	// SkippedBases has the errors of newer backups that were damaged, one on each line. The restore is still complete,
 	// because it replayed the log archive onto an older backup.
@@ -201,6 +201,7 @@ type restoring struct {
 	mu          sync.Mutex     // held for Progress, read and out while several groups are worked on
 	read        int64          // bytes of all files
 	out         Restored
+	undone      catalog.Undone
 
 	// These fields describe the restored state: first the backup, and after a replay its last round.
 	last     []uint64 // newest indexes of the old cluster, by group
@@ -289,7 +290,7 @@ func (r *restoring) fileProgress() func(Progress) {
 // useArchive replays the log archive up to the point, and finds the changes that came later.
 func (r *restoring) useArchive(ctx context.Context) error {
 	if len(r.point.stored)+len(r.point.descendants) == 0 {
-		return nil
+		return r.findLater(ctx, nil)
 	}
 	f, err := openFolder(r.point.location)
 	if err != nil {

@@ -91,7 +91,8 @@ func (r *restoring) control() error {
 			Boot:        r.boot,
 			LogVersion:  logcodec.Version,
 		},
-		Round: r.point.Round,
+		Round:  r.point.Round,
+		Undone: r.undone,
 	}
 	if r.out.Later != nil {
 		c.LaterChanges = r.out.Later.Summary()

@@ -68,18 +68,23 @@ func New(
 // version in every shard that can hold its lanes, so the caller can submit at once. If the version was recorded but not
 // installed, it returns the version with the error.
 func (ins *Installer) ApplyCommand(ctx context.Context, c *catalog.ApplyDestination) (catalog.Version, bool, error) {
-	if err := ins.findStreams(ctx, c.Namespace, &c.Spec); err != nil {
-		return catalog.Version{}, false, err
-	}
-	if err := ins.refuseFailedShards(c); err != nil {
-		return catalog.Version{}, false, err
-	}
 	party, err := auth.PartyOf(ctx, ins.groups.ControlState())
 	if err != nil {
 		return catalog.Version{}, false, err
 	}
 	c.Actor = auth.ActorOf(ctx)
 	c.Party = party
+	if err := ins.findStreams(ctx, c.Namespace, &c.Spec); err != nil {
+		return catalog.Version{}, false, err
+	}
+	return ins.ApplyAsIs(ctx, c)
+}
+
+// ApplyAsIs is ApplyCommand for a command that has its actor, and the internal names of its streams.
+func (ins *Installer) ApplyAsIs(ctx context.Context, c *catalog.ApplyDestination) (catalog.Version, bool, error) {
+	if err := ins.refuseFailedShards(c); err != nil {
+		return catalog.Version{}, false, err
+	}
 	c.Avoid = ins.groups.FailedShards()
 	r, err := ins.record(ctx, c)
 	if err != nil {

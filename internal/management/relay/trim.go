@@ -1,12 +1,15 @@
 package relay
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
 
 	"github.com/sealane/sealane/internal/base/wait"
+	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/replica/propose"
+	"github.com/sealane/sealane/internal/replica/read"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/replication"
@@ -21,6 +24,11 @@ const (
 	trimLate  = time.Second
 	// clockPoll is how often a trim by age asks whether the clock can be trusted again.
 	clockPoll = time.Second
+	// sparedAfterResume is how long retention spares unsettled entries after a restored cluster's resume. Nobody could
+	// read them during the outage, in which they may have passed a limit.
+	sparedAfterResume = 24 * time.Hour
+	// pausedRecheck is how often a partition looks whether a pause in another shard still protects its old entries.
+	pausedRecheck = time.Hour
 )
 
 // trimmer is what the trimming task remembers between its steps.
@@ -52,7 +60,18 @@ func (w *worker) trim(ctx context.Context) (time.Duration, error) {
 	w.trims.Store(true)
 	w.overLimit.Store(true)
 	began, now := time.Now(), w.replica.Stamper.Stamp()
-	plan, err := w.plan(now)
+	spareUntil, err := w.runner.spareUntil(now)
+	if err != nil {
+		return 0, err
+	}
+	plan, err := w.plan(now, spareUntil)
+	if err != nil {
+		return 0, err
+	}
+	paused, err := w.overtakesPausedLane(ctx, plan)
+	if paused {
+		plan, err = w.plan(now, now.Add(pausedRecheck))
+	}
 	if err != nil {
 		return 0, err
 	}
@@ -92,7 +111,8 @@ func (w *worker) trim(ctx context.Context) (time.Duration, error) {
 	return min(idle, w.logDropsIfDue()), nil
 }
 
-func (w *worker) plan(now policy.Time) (*trimPlan, error) {
+// plan removes only settled entries before spareUntil.
+func (w *worker) plan(now, spareUntil policy.Time) (*trimPlan, error) {
 	state, done := w.replica.Snapshot()
 	defer done()
 	p, err := query.GetPartition(state, w.part)
@@ -100,7 +120,7 @@ func (w *worker) plan(now policy.Time) (*trimPlan, error) {
 	if p == nil || err != nil {
 		return plan, err
 	}
-	if plan.TrimPlan, err = query.PlanTrim(state, p, now, record.MaxTrim); err != nil {
+	if plan.TrimPlan, err = query.PlanSparingTrim(state, p, now, record.MaxTrim, spareUntil); err != nil {
 		return nil, err
 	}
 	if plan.gatherUntil, err = w.trimmer.last.gatherUntil(state, plan); err != nil {
@@ -110,6 +130,60 @@ func (w *worker) plan(now policy.Time) (*trimPlan, error) {
 		plan.losses, err = p.Losses(state, func(string) uint64 { return plan.Through })
 	}
 	return plan, err
+}
+
+// overtakesPausedLane reports whether the built-in age would take unread entries from a destination that the platform
+// has paused. The plan has seen only the lanes in its own shard.
+func (w *worker) overtakesPausedLane(ctx context.Context, plan *trimPlan) (bool, error) {
+	if len(plan.losses) == 0 {
+		return false, nil
+	}
+	state, done := w.replica.Snapshot()
+	defer done()
+	s, err := record.Definition[stream.Stream](state, w.part)
+	if err != nil || !s.HasDefaultAge(w.part.Namespace) {
+		return false, err
+	}
+	for _, loss := range plan.losses {
+		cursor := record.Part{Namespace: w.part.Namespace, Key: loss.Key, Partition: w.part.Partition}
+		sub, err := record.Definition[stream.Subscription](state, cursor)
+		if err != nil {
+			return false, err
+		}
+		to, ok, err := catalog.Newest(w.runner.groups.ControlState(), cursor.Namespace, sub.Destination)
+		var l record.LaneRecord
+		if ok && !to.Deleted {
+			sh := w.runner.groups.ShardOfSlot(&to, 0)
+			l, _, err = w.runner.reader.LaneIn(ctx, sh, to.Namespace, to.Spec.Name, 0, read.Linearizable)
+		}
+		if err != nil || l.PausedByPlatform() {
+			return err == nil, err
+		}
+	}
+	return false, nil
+}
+
+// spareUntil returns the time until which the last restore protects unsettled entries, or 0.
+func (r *Runner) spareUntil(now policy.Time) (_ policy.Time, err error) {
+	cluster := r.groups.Cluster
+	if len(cluster.Restores) == 0 {
+		return 0, nil
+	}
+	if cluster.AwaitsResume { // so it was when this node started
+		var known bool
+		if cluster, known, err = catalog.GetCluster(r.groups.ControlState()); err != nil {
+			return 0, err
+		}
+		if !known || cluster.AwaitsResume { // the control group's replica is being rebuilt
+			return now.Add(sparedAfterResume), nil
+		}
+	}
+	// Before apply version 14 the resume has no time, and the restore stands for it.
+	resumed := cmp.Or(cluster.ResumedAt(), cluster.FoundedAt)
+	if resumed.Sub(now) > sparedAfterResume {
+		return 0, nil // a wrong clock has stamped it, and would suspend retention for as long as it was ahead
+	}
+	return resumed.Add(sparedAfterResume), nil
 }
 
 func (w *worker) proposeTrim(ctx context.Context, plan *trimPlan) error {

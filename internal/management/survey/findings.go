@@ -100,11 +100,11 @@ func (c *survey) conclude(out *sealanev1.Cluster) {
 		c.addZoneFindings()
 	}
 	if out.GetPaused() {
-		cause := "the cluster was restored from a backup, and sends nothing until it is resumed"
-		if later := out.GetRestored().GetLaterChanges(); later != "" {
-			cause += "; the restore has undone " + later
+		if waiting := out.GetRestored().GetChangesWaiting(); waiting > 0 {
+			c.add(finding.ChangesUndone, "", fmt.Sprintf("%d of the changes that the restore has undone must be "+
+				"repeated or left out before the resume", waiting))
 		}
-		c.add(finding.Paused, "", cause)
+		c.add(finding.Paused, "", "the cluster was restored from a backup, and sends nothing until it is resumed")
 	}
 	c.addPauseFindings()
 	if c.belowFloor != "" {

@@ -89,7 +89,8 @@ func (sv *Surveyor) describe(ctx context.Context, withState bool) (*sealanev1.Cl
 	out.UpgradeStatus = progress.String()
 	if r := sv.groups.Cluster.Restores; len(r) > 0 {
 		out.Paused = sv.groups.AwaitsResume.Load()
-		out.Restored = restoredOf(&r[len(r)-1])
+		undone, _ := catalog.GetUndone(sv.groups.Control.Local) // the resume checks again
+		out.Restored = restoredOf(&r[len(r)-1], &undone)
 	}
 	for i := range c.nodes {
 		out.Nodes = append(out.Nodes, c.node(&c.nodes[i]))
@@ -424,14 +425,17 @@ func setCounts(out *sealanev1.Shard, counts *peerv1.MessageCounts) {
 	out.UncertainAttempts = counts.GetUncertainAttempts()
 }
 
-func restoredOf(r *catalog.Restored) *sealanev1.RestoredBackup {
+func restoredOf(r *catalog.Restored, undone *catalog.Undone) *sealanev1.RestoredBackup {
 	return &sealanev1.RestoredBackup{
-		BackupId:     r.Backup,
-		Incarnation:  fmt.Sprintf("%016x", r.From),
-		Began:        convert.Timestamp(r.Began),
-		RestoredAt:   convert.Timestamp(r.RestoredAt),
-		ArchiveRound: r.Round,
-		LaterChanges: r.LaterChanges,
+		BackupId:       r.Backup,
+		Incarnation:    fmt.Sprintf("%016x", r.From),
+		Began:          convert.Timestamp(r.Began),
+		RestoredAt:     convert.Timestamp(r.RestoredAt),
+		ArchiveRound:   r.Round,
+		LaterChanges:   r.LaterChanges,
+		Changes:        undone.Count,
+		ChangesWaiting: undone.Waiting,
+		ChangesUnknown: undone.Unknown,
 	}
 }
 

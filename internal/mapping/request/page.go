@@ -40,6 +40,7 @@ const (
 	TraceEvent        Listing = 12
 	ListHistories     Listing = 13
 	EraseByAttribute  Listing = 14
+	ListUndoneChanges Listing = 15
 	ListEntries       Listing = 20
 )
 

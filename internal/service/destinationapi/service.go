@@ -190,18 +190,24 @@ func (s *Service) describe(v *catalog.Version) (d, given *sealanev1.Destination,
 	if err := s.showState(v, d); err != nil {
 		return nil, nil, err
 	}
-	defaults, err := decode(v.Spec.Defaults)
+	given, err = layered(&v.Spec, d)
+	return d, given, err
+}
+
+// layered adds to the resolved form d of a definition where its values came from, and returns the given form.
+func layered(spec *catalog.Destination, d *sealanev1.Destination) (given *sealanev1.Destination, err error) {
+	defaults, err := decode(spec.Defaults)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	if h := d.GetHttp(); h != nil && defaults.GetHttp().GetMethod() != "" {
 		h.Method = cmp.Or(h.Method, "POST") // an empty one would be taken for the platform's
 	}
-	if given, err = givenOf(&v.Spec, d, defaults); err != nil {
-		return nil, nil, err
+	if given, err = givenOf(spec, d, defaults); err != nil {
+		return nil, err
 	}
 	showLayers(d, resolve(given, defaults, d))
-	return d, given, nil
+	return given, nil
 }
 
 // showState adds to d what the catalog stores outside version v. It removes subscribe from the newest version if the

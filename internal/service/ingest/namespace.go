@@ -96,7 +96,8 @@ func (s *Service) checkNamespace(name string, needsRecord bool, createdAt policy
 			return nil, err
 		}
 		if late && (n != nil || needsRecord) {
-			absent = apierr.FieldError("namespace", fmt.Errorf("%w: %q %w", catalog.ErrNamespaceNotFound, name, errLate))
+			absent = apierr.FieldError("namespace",
+				fmt.Errorf("%w: %q %w", catalog.ErrNamespaceNotFound, name, errLate))
 			return apierr.WithMetadata(absent, "deleted", "true"), nil
 		}
 	}

@@ -49,6 +49,9 @@ func (s *Service) CheckOutbox(
 		AwaitsResume: s.groups.AwaitsResume.Load(),
 		Rooms:        s.rooms(ctx, m.Targets),
 	}
+	if err := s.describeRestore(out); err != nil {
+		return nil, err
+	}
 	lookup, e := s.definitions.NewLookup(), envelopeOf(ctx)
 	for _, r := range m.Receipts {
 		own, foreign, err := s.recognize(ctx, &lookup, &e, r)

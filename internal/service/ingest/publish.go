@@ -94,6 +94,12 @@ func (p Publisher) start(
 		return
 	}
 	sh := p.route(d, cmd)
+	if m.LostId != nil {
+		if err := p.s.publishLost(ctx, m, cmd, sh.Number); err != nil {
+			fail(err, true)
+			return
+		}
+	}
 	warnings := d.PublishWarnings(&cmd.Entry.Labels)
 	e.sequence.Add(sh.Shard, cmd, func(results []command.Result, err error) {
 		if err == nil {
@@ -131,6 +137,9 @@ func publishResponse(p record.Part, sh *group.Shard, r *command.Result) *sealane
 // eventID returns the event ID of a published entry. For a deduplicated publish the ID depends on when the entry was
 // first published, and is empty if the shard does not know that time.
 func eventID(p record.Part, r *command.Result) string {
+	if id := r.Given(); !id.IsZero() {
+		return id.String()
+	}
 	at := r.At
 	if r.Deduplicated {
 		at = r.Stream.FirstPublishedAt
@@ -161,7 +170,8 @@ func (p Publisher) prepare(
 	cmd.EpochLimit = e.epochLimit
 	d, err := lookup.Definition(ctx, catalog.Streams, namespace, m.GetStream())
 	if err != nil {
-		return nil, nil, err
+		stopped := p.s.stoppedLost(ctx, namespace, stream.Key(m.GetStream(), 1), m.LostId, m.CreatedAt)
+		return nil, nil, cmp.Or(stopped, err)
 	}
 	entry := &cmd.Entry
 	if err := p.addVersions(ctx, e, d, m, entry); err != nil {

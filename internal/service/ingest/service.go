@@ -96,7 +96,8 @@ func (s *Service) prepare(
 	cmd.EpochLimit = e.epochLimit
 	d, err := lookup.Destination(ctx, cmd.Namespace, cmd.Destination)
 	if err != nil {
-		return nil, nil, apierr.FieldError("destination", err)
+		stopped := s.stoppedLost(ctx, namespace, cmd.Destination, m.LostId, m.CreatedAt)
+		return nil, nil, cmp.Or(stopped, apierr.FieldError("destination", err))
 	}
 	if err := checkSubmitBy(cmd.SubmitBy, cmd.IdempotencyKey, d.Spec.IdempotencyWindow, now); err != nil {
 		return nil, nil, err
@@ -114,7 +115,10 @@ func (s *Service) prepare(
 	r := s.groups.ShardOfSlot(&d, cmd.Slot)
 	cmd.ID = record.NewMessageID(s.groups.Cluster.Incarnation, r.Number, now.UnixMilli(), random)
 	cmd.PayloadHash = sha256.Sum256(cmd.Payload)
-	return cmd, r, nil
+	if m.LostId != nil {
+		err = s.submitLost(ctx, m, cmd)
+	}
+	return cmd, r, err
 }
 
 // checkSubmitBy refuses a submit_by later than the end of the idempotency window. A retry after the idempotency key has

@@ -154,7 +154,7 @@ func (s *Service) registerCluster(
 			return nil, err
 		}
 	}
-	if err := s.checkNamespace(ctx, op); err != nil {
+	if err := cmp.Or(s.checkNamespace(ctx, op), s.checkRepeat(ctx, op)); err != nil {
 		return nil, err
 	}
 	warnings, err := s.checkResume(ctx, m, op)

@@ -15,7 +15,7 @@ import (
 
 // checkResume refuses to lift a pause while messages that it holds back are being cancelled, because those that the
 // cancellation has not reached would be sent. It also refuses to resume a restored cluster beside the live owner of its
-// outbox. With force it returns warnings instead.
+// outbox. With force it returns warnings instead. Undone changes are checked by checkUndone.
 func (s *Service) checkResume(
 	ctx context.Context, m *sealanev1.CreateOperationRequest, op *catalog.RegisterOperation,
 ) (warnings []string, err error) {
@@ -48,6 +48,11 @@ func (s *Service) checkResume(
 	if !afterRestore {
 		return warnings, nil
 	}
+	undone, err := s.checkUndone(ctx, force)
+	if err != nil {
+		return nil, err
+	}
+	warnings = append(warnings, undone...)
 	switch owner := s.OutboxOwner(ctx); {
 	case owner != "" && !force:
 		return nil, fmt.Errorf("%w: the relays of cluster %s are running; stop that cluster, or set force to resume "+

@@ -280,7 +280,7 @@ func (w *sweep) registerPart(ctx context.Context, id string, n catalog.Name) (ne
 	work := *w.op.Params.Each
 	work.Namespace = n.Namespace
 	work.Destination = n.Name
-	if work.Withdraws {
+	if work.Kind == controlops.CancelMessages && work.AsOf != 0 { // a withdrawal, or a repeat after a restore
 		work.Filter.FailedBefore = min(cmp.Or(work.Filter.FailedBefore, policy.MaxTime), work.AsOf+1)
 		if work.Filter.FailedBefore <= work.Filter.FailedAfter {
 			return false, nil

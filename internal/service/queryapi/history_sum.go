@@ -31,7 +31,7 @@ func (c *periodCounts) isZero() bool { return *c == periodCounts{start: c.start}
 // historyGap is a time whose counts are missing. Its end is exclusive.
 type historyGap struct{ start, end policy.Time }
 
-// restoreGaps returns the interval from each restored backup to its restore, unless the namespace was created later.
+// restoreGaps returns the interval from each restored backup to its restore, as far as the namespace existed.
 func restoreGaps(restores []catalog.Restored, n *catalog.Namespace, now policy.Time) (gaps []historyGap) {
 	for _, r := range restores {
 		switch {
@@ -39,7 +39,10 @@ func restoreGaps(restores []catalog.Restored, n *catalog.Namespace, now policy.T
 			// A wrong clock has stamped the restore, so only the start of the gap is known.
 			gaps = append(gaps, historyGap{r.Began, r.Began + 1})
 		case n.DeletedAt != 0 && n.DeletedAt < r.Began: // the backup had all its usage
-		case !createdAfter(n, r.RestoredAt, now):
+		case createdAfter(n, r.RestoredAt, now):
+		case createdAfter(n, r.Began, now): // a repeated creation keeps its time
+			gaps = append(gaps, historyGap{n.CreatedAt, r.RestoredAt})
+		default:
 			gaps = append(gaps, historyGap{r.Began, r.RestoredAt})
 		}
 	}

@@ -80,6 +80,7 @@ func TestCoverageAfterARestore(t *testing.T) {
 		"two days later":        {day + 1, 3*day + 1, 0, coverages{partial, unknown, partial, partial}},
 		"before the range":      {1, day, 0, coverages{complete, complete, complete, complete}},
 		"a later customer":      {day + 1, 2*day + 1, 2*day + 2, coverages{complete, complete, complete, complete}},
+		"created in the gap":    {day + 1, 3*day + 1, 2*day + 1, coverages{complete, partial, partial, partial}},
 		"stamped in the future": {day + 1, 800 * day, 0, coverages{partial, complete, complete, partial}},
 	} {
 		restores := []catalog.Restored{{Began: row.began, RestoredAt: row.restoredAt}}

@@ -116,9 +116,9 @@ func (s *Streams) GetEntry(ctx context.Context, m *sealanev1.GetEntryRequest) (*
 	return out, err
 }
 
-// findPosition replaces a given event ID by the position of its entry, if that is known.
+// findPosition replaces the ID of a delayed or lost event by the position of its entry, if that is known.
 func (s *Streams) findPosition(ctx context.Context, d *definitions.Definition, want *request.Entry) error {
-	if !want.IsGiven() {
+	if !want.ByEvent {
 		return nil
 	}
 	id := want.Event

@@ -568,6 +568,10 @@ export interface CheckOutboxResponse {
   in_memory: boolean;
   /** At least one of the receipts is from this cluster or one that it descends from, and none is from another. */
   recognized: boolean;
+  /** How long ago the point was that it was restored to. Set while it takes the rows that the restore has lost. */
+  restored_point_age?: string;
+  /** How long ago it was resumed. Set with restored_point_age, from the resume on. */
+  resume_age?: string;
   /** One for each target, in their order. */
   rooms: OutboxRoom[];
   /** It has apply version 15 or later, so all its nodes answer this call. */
@@ -907,6 +911,8 @@ export interface CreateOperationRequest {
   remove_node?: RemoveNode;
   /** Refill replicas that differ from the majority. */
   repair_replicas?: RepairReplicas;
+  /** Makes the changes again that a restore has undone. */
+  repeat_changes?: RepeatChanges;
   /** Moves pending messages onto another version of their destination. */
   repin_messages?: RepinMessages;
   /** Makes new generations of failed, expired or delivered messages. */
@@ -3259,6 +3265,22 @@ export interface ListUncertainAttemptsResponse {
   uncertain_attempts: UncertainAttempt[];
 }
 
+/** The parameters of ListUndoneChanges. */
+export interface ListUndoneChangesQuery {
+  /** Most rows of a page, 1 to 1,000. 0 means 100. */
+  page_size?: number;
+  /** next_page_token of the previous page. Empty: the first page. */
+  page_token?: string;
+}
+
+/** A page of the undone changes. */
+export interface ListUndoneChangesResponse {
+  /** Oldest first. */
+  changes: UndoneChange[];
+  /** Token of the next page; empty on the last one. */
+  next_page_token: string;
+}
+
 /** Everything Sealane knows about one message: what was submitted, and each generation of its delivery. A submit creates the first generation, and each reschedule or replay creates another. A position is a place in a shard's log, written `shard:index`. Times are on the shard's clock, which never goes back. */
 export interface Message {
   /** When the shard accepted it. */
@@ -3744,6 +3766,8 @@ export interface Operation {
   remove_node?: RemoveNodeOutput;
   /** Refill replicas that differ from the majority. */
   repair_replicas?: RepairReplicasOutput;
+  /** Makes the changes again that a restore has undone. */
+  repeat_changes?: RepeatChangesOutput;
   /** Moves pending messages onto another version of their destination. */
   repin_messages?: RepinMessagesOutput;
   /** Makes new generations of failed, expired or delivered messages. */
@@ -4240,6 +4264,8 @@ export interface PublishRequest {
   expire_at?: Time;
   /** A repeated publish with the same key and ordering key inside the stream's idempotency window gives the first response. Empty: it appends a second entry. */
   idempotency_key?: string;
+  /** The ID of an event that a restore may have lost, as in a SubmitRequest. */
+  lost_id?: string;
   /** The stream's namespace, as in a SubmitRequest. */
   namespace?: string;
   /** Entries with the same key share a partition, and a group leases them one at a time. */
@@ -4626,6 +4652,18 @@ export interface RepairReplicasOutput {
   shard?: number;
 }
 
+/** Makes the waiting changes of a restored cluster again, in their order. It stops at one that the cluster refuses, and its detail then says why. Another such operation goes on from there. */
+export interface RepeatChanges {
+  /** The numbers of the changes that stay undone, such as `3,7-9`. What depends on one of them is left out too. */
+  leave_out?: string;
+}
+
+/** Makes the waiting changes of a restored cluster again, in their order. It stops at one that the cluster refuses, and its detail then says why. Another such operation goes on from there. */
+export interface RepeatChangesOutput {
+  /** The numbers of the changes that stay undone, such as `3,7-9`. What depends on one of them is left out too. */
+  leave_out: string;
+}
+
 /** Moves pending messages onto another version of their destination. What is in flight or UNCERTAIN stays. */
 export interface RepinMessages {
   /** Name of the destination. */
@@ -4876,9 +4914,15 @@ export interface RestoredBackup {
   backup_id: string;
   /** When it was begun. */
   began?: string;
+  /** How many undone changes ListUndoneChanges has. */
+  changes: string;
+  /** The times of which the changes cannot be known, for people to read. */
+  changes_unknown: string[];
+  /** How many of them must be repeated or left out before the resume. */
+  changes_waiting: string;
   /** Incarnation of the cluster that it was taken of. */
   incarnation: string;
-  /** Counts the erasures, revocations and other changes that the archive has from after the restored point, and that this cluster therefore lacks, for people to read. Empty if there were none. */
+  /** Counts the changes that the restore has undone, by their kinds, for people to read. Empty if there were none. */
   later_changes: string;
   /** When it was restored. */
   restored_at?: string;
@@ -5610,6 +5654,8 @@ export interface SubmitRequest {
   headers?: Record<string, string>;
   /** Up to 255 bytes. Repeating a submit with the same key, destination and ordering key within the destination's idempotency window returns the first response. Empty: a repeated submit creates a second message (the Go client always sets a key). */
   idempotency_key?: string;
+  /** For the outbox's relay: a restore may have lost this message, which had this ID. It is empty if the ID is not known. Only a restored cluster takes it, until 30 days after its resume. The message keeps the ID if it can, and is marked as a possible duplicate. ALREADY_TERMINAL says that it was erased, cancelled or deleted. After a refusal for this field, the value `released` submits the message under a new ID. */
+  lost_id?: string;
   /** The destination's namespace, so that one batch can serve many customers. Absent: that of the call. Any other needs the role platform, and an empty one is refused. */
   namespace?: string;
   /** Up to 255 bytes. Messages of one destination with the same key are delivered in the order of (deliver_at, position), one at a time. Empty: no order. */
@@ -6169,6 +6215,29 @@ export interface UncertaintyPolicyOutput {
   /** When the retries are used up. Unset: hold. */
   when_exhausted: WhenExhausted;
 }
+
+/** A change that a restore has undone: one from after the restored point, or an operation that was under way. */
+export interface UndoneChange {
+  /** Who made it, if that is known. */
+  actor: string;
+  /** When it was first made. */
+  at?: string;
+  /** What was changed, and how, for people to read. It has no URL and no secret. */
+  description: string;
+  /** Why it was left out or is needless, or what repeating it has left. */
+  detail: string;
+  /** creation, reuse, change, deletion, revocation, pause, resume, erasure, cancellation, reschedule or purge. */
+  kind: string;
+  /** The namespace that it concerns, if that is one, and is known. */
+  namespace: string;
+  /** Its place in the order of the changes, from 1. */
+  number: string;
+  /** What has become of it. */
+  state: UndoneState;
+}
+
+/** The states. - STATE_UNSPECIFIED: Not stated. - WAITING: It must be repeated or left out before the resume. - REPEATED: It was made again. - LEFT_OUT: It stays undone. - NEEDLESS: It was tried, and found nothing to change. */
+export type UndoneState = "STATE_UNSPECIFIED" | "WAITING" | "REPEATED" | "LEFT_OUT" | "NEEDLESS";
 
 /** The parameters of UpdateDestination. */
 export interface UpdateDestinationQuery {

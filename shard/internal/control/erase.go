@@ -2,6 +2,7 @@ package control
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"slices"
 
@@ -39,6 +40,7 @@ type entryEraser struct {
 	id      command.EntryToErase
 	name    record.Part         // with the partition that id names, under which its messages are listed
 	given   stream.EventID      // if id stands for a given ID
+	lost    stream.EventID      // otherwise, in a restored shard: the ID under which it may have been published again
 	offset  uint64              // of the entry; 0 if it has a given ID that this shard cannot find
 	home    *txn.CachedPart     // its Partition is nil unless this shard holds the partition
 	entry   *record.StreamEntry // nil unless this shard stores it
@@ -75,7 +77,7 @@ func (w *entryEraser) eraseOne() (err error) {
 		}
 	}
 	if w.entry == nil {
-		w.trimmed = []uint64{w.id.Offset}
+		w.trimmed = []uint64{w.offset}
 	}
 	op.Done, err = w.runStages()
 	op.Cursor = w.cursor
@@ -111,18 +113,22 @@ func (w *entryEraser) load(key string, id command.EntryToErase, hiding bool) (er
 	w.entry = nil
 	w.offset = id.Offset
 	w.given = stream.EventID{}
+	w.lost = stream.EventID{}
 	home := w.name
-	if at := (stream.EntryID{Partition: id.Partition}); at.IsGiven() && w.p.ErasesMany() && w.Follows(rules.GivenIDs) {
+	at := stream.EntryID{Partition: id.Partition, Offset: id.Offset}
+	if at.IsGiven() && w.p.ErasesMany() && w.Follows(rules.GivenIDs) {
 		w.given = id.EventID(home.Namespace)
 		w.offset = 0
 		home.Partition = at.Home()
+	} else if len(w.Workspace.Past) > 0 && w.Follows(rules.LostRows) {
+		w.lost = stream.NewEventID(home.Namespace, key, at, id.AsOf)
 	}
 	w.home, err = w.Part(home)
 	if err != nil || w.home.Partition == nil {
 		return err
 	}
-	if !w.given.IsZero() {
-		at, appended, err := query.Position(w.State, w.home.Partition, w.given)
+	if event := cmp.Or(w.given, w.lost); !event.IsZero() {
+		at, appended, err := query.Position(w.State, w.home.Partition, event)
 		if err != nil || !appended {
 			return err
 		}
@@ -295,12 +301,22 @@ func (w *entryEraser) countRow(rec *record.LeaseRecord, row int) (bool, error) {
 
 // eraseMessages is one page of the walk over the entry's ordinary messages.
 func (w *entryEraser) eraseMessages() (end bool, err error) {
+	end, err = w.eraseMessagesUnder(record.EntryMessagePrefix(nil, w.name, w.id.Offset))
+	if err != nil || !end || w.lost.IsZero() {
+		return end, err
+	}
+	return w.eraseMessagesUnder(record.GivenMessagePrefix(nil, w.name, w.lost))
+}
+
+func (w *entryEraser) eraseMessagesUnder(prefix []byte) (end bool, err error) {
 	left := w.left()
 	if left <= 0 {
 		return false, nil
 	}
+	if bytes.Compare(w.cursor, record.PrefixEnd(prefix)) >= 0 {
+		return true, nil
+	}
 	var found []indexItem
-	prefix := record.EntryMessagePrefix(nil, w.name, w.id.Offset)
 	err = w.State.Scan(query.KeyFrom(prefix, w.cursor), record.PrefixEnd(prefix), false,
 		func(k, v []byte) (bool, error) {
 			id, err := record.IDFromTail(k[min(len(prefix), len(k)):], v)

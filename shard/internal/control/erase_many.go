@@ -2,6 +2,7 @@ package control
 
 import (
 	"encoding/binary"
+	"slices"
 
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/stream"
@@ -110,6 +111,10 @@ func (w *entryEraser) eraseListed(index int) (done bool, err error) {
 		for i := index; i < len(entries) && inPartition(i); i++ {
 			w.trimmed = append(w.trimmed, entries[i].Offset)
 		}
+	}
+	if !w.lost.IsZero() && w.entry == nil && w.offset != w.id.Offset {
+		w.trimmed = append(w.trimmed, w.offset)
+		slices.Sort(w.trimmed)
 	}
 	return w.runStages()
 }

@@ -22,7 +22,8 @@ func (w *entryEraser) eraseMessage(id record.MessageID) (done bool, err error) {
 	switch {
 	case err != nil:
 		return false, err
-	case m.Source != nil && w.given.IsZero() && m.Source.PublishedAt > w.id.AsOf,
+	case m.Source != nil && w.given.IsZero() && m.Source.PublishedAt > w.id.AsOf &&
+		(w.lost.IsZero() || m.Given != w.lost),
 		!w.given.IsZero() && m.Given != w.given:
 		w.p.queued++
 		return true, nil

@@ -95,6 +95,11 @@ func (t *Tx) credited(g *record.Generation) (deadline policy.Time, held hold.Sum
 	if err != nil {
 		return 0, held, err
 	}
+	// If no node ran in between, both expire_at and the credited lifetime may have passed. The earlier one is the
+	// reason of the expiry, which decides whether the message is a dead letter.
+	if g.ExpireAt <= t.Now && t.Follows(rules.FirstDeadlineIsReason) && hold.LastsUntilExpireAt(g, d, held) {
+		return g.ExpireAt, held, nil
+	}
 	return hold.CreditedDeadline(g, d, held, t.Now), held, nil
 }
 

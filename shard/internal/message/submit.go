@@ -17,6 +17,11 @@ func (t *Tx) Submit(c *command.Submit) (command.Result, error) {
 	if rej := command.ValidateSubmit(c); rej != nil {
 		return command.Result{Rejected: rej}, nil
 	}
+	if c.LostAt != 0 {
+		if r, done, err := t.keptMessage(c); err != nil || done {
+			return r, err
+		}
+	}
 	first, displaced, err := t.Deduplicate(c)
 	if err != nil {
 		return command.Result{}, err
@@ -35,7 +40,11 @@ func (t *Tx) Submit(c *command.Submit) (command.Result, error) {
 	if rej := t.CheckSubmit(c, d); rej != nil {
 		return command.Result{Rejected: rej}, nil
 	}
-	return t.Enqueue(c, d, displaced)
+	r, err = t.Enqueue(c, d, displaced)
+	if err != nil || r.Rejected != nil || c.LostAt == 0 {
+		return r, err
+	}
+	return r, t.cancelIfWithdrawn(c.ID)
 }
 
 // Enqueue accepts a valid message that repeats no other, unless its lane is full or closed. displaced is the second
@@ -141,7 +150,7 @@ func (t *Tx) NewMessage(
 		TraceParent: c.TraceParent, TraceState: c.TraceState,
 		PayloadHash: c.PayloadHash, PayloadBytes: uint64(len(c.Payload)), DeliverAt: c.DeliverAt, ExpireAt: c.ExpireAt,
 		AcceptedAt: t.Now, AcceptedIndex: t.Entry.Index, Current: 1, Kept: 1, Source: source, Delayed: c.Delayed,
-		OfEvent: c.OfEvent(),
+		OfEvent: c.OfEvent(), MayBeDelivered: c.LostAt != 0,
 	}
 	if shared != nil {
 		m.SharedIn = shared.Partition
@@ -153,6 +162,7 @@ func (t *Tx) NewMessage(
 	target := t.Target(l, d.TargetKey)
 	g := t.NewGeneration(m, d, target, 1)
 	g.Origin = record.OriginSubmit
+	g.PossibleDuplicate = m.MayBeDelivered
 	if err := t.IndexMessage(l, m); err != nil {
 		return nil, nil, err
 	}

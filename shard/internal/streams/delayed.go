@@ -61,7 +61,10 @@ func (t *Tx) delay(h *txn.CachedPart, c *command.Publish, displaced *record.Mess
 	h.Dirty = true
 	submit := submitOfDelayed(c)
 	submit.ID = t.NextMessageID()
-	if t.Follows(rules.GivenIDs) {
+	if e := &c.Entry; e.Repeated && t.Follows(rules.LostRows) {
+		submit.LostAt = e.Publication().At
+	}
+	if t.Follows(rules.GivenIDs) && !c.Entry.Given.Entry().IsGiven() {
 		submit.EnsureEvent().Given = stream.NewGivenID(c.Namespace, c.Key, c.Partition, t.Meta.Submitted, t.Now)
 	}
 	r, err := t.Enqueue(submit, d, displaced)
@@ -164,6 +167,7 @@ func (t *Tx) entryOfDelayed(m *record.Message, g *record.Generation) (*record.St
 		ExpireAt:       g.ExpireAt,
 		Repeated:       g.PossibleDuplicate,
 		Given:          m.Given,
+		OriginalAt:     m.OriginalAt,
 	}
 	e.Whole = m.Whole
 	e.Parts = m.Parts

@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 
+	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/command"
 	"github.com/sealane/sealane/shard/record"
@@ -12,7 +13,7 @@ import (
 // MarkErased stores the mark that makes a Relay skip an erased entry. A batch that was read before the erasure may
 // still be on its way.
 func (t *Tx) MarkErased(p record.Part, id command.EntryToErase) error {
-	key := record.ErasureMarkKey(p, id.Offset)
+	key := markKey(p, id.Offset, id.AsOf)
 	old, err := record.GetRecord(t.State, key, record.DecodeErasureMark)
 	if err != nil {
 		return err
@@ -32,6 +33,15 @@ func (t *Tx) MarkErased(p record.Part, id command.EntryToErase) error {
 		return err
 	}
 	return t.State.Set(record.LeftoverKey(t.Now, key), []byte{record.RecordVersion})
+}
+
+// markKey returns the key of an erasure mark. A restored shard uses the numbers in given IDs again, while lost events
+// come back with theirs. So the key of a given ID has its time too.
+func markKey(p record.Part, offset uint64, at policy.Time) []byte {
+	if (stream.EntryID{Partition: p.Partition}).IsGiven() {
+		offset += uint64(at)
+	}
+	return record.ErasureMarkKey(p, offset)
 }
 
 // erasedIn returns the AsOf times of the erasure marks within a batch, by offset.
@@ -62,7 +72,8 @@ func (t *Tx) erasedByID(p record.Part, e *record.StreamEntry) (marked bool, err 
 		return false, nil
 	}
 	p.Partition = e.Given.Entry().Partition
-	m, err := record.GetRecord(t.State, record.ErasureMarkKey(p, e.Given.Entry().Offset), record.DecodeErasureMark)
+	key := markKey(p, e.Given.Entry().Offset, e.Given.PublishedAt())
+	m, err := record.GetRecord(t.State, key, record.DecodeErasureMark)
 	return m != nil && e.Given.PublishedAt() <= m.AsOf, err
 }
 

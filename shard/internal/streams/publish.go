@@ -28,6 +28,11 @@ func (t *Tx) Publish(c *command.Publish) (command.Result, error) {
 	if err != nil || h == nil {
 		return command.Result{Rejected: c.NotFound()}, err
 	}
+	if e.Repeated && !e.Given.IsZero() {
+		if r, done, err := t.keptEvent(h.Partition, &e); err != nil || done {
+			return r, err
+		}
+	}
 	var key []byte
 	var displaced *record.Message
 	if e.IdempotencyKey != "" {
@@ -57,11 +62,14 @@ func (t *Tx) Publish(c *command.Publish) (command.Result, error) {
 	if c.DeliverAt > t.Now {
 		return t.delay(h, c, displaced)
 	}
-	first := record.Published{Index: t.Entry.Index, Until: t.Now.Add(max(d.IdempotencyWindow, c.KeepKey))}
+	until := t.Now.Add(max(d.IdempotencyWindow, c.KeepKey))
+	first := record.Published{Index: t.Entry.Index, Until: until, Given: e.Given}
 	if rej, err := t.publishNow(h, s, &e, key, first); err != nil || rej != nil {
 		return command.Result{Rejected: rej}, err
 	}
-	return command.Result{Stream: command.NewStreamResult(record.KindPublish, e.Offset, nil)}, nil
+	r := command.Result{Stream: command.NewStreamResult(record.KindPublish, e.Offset, nil)}
+	r.SetGiven(e.Given)
+	return r, nil
 }
 
 // repeatedEntry answers a publish whose idempotency key belongs to an entry, and returns nil for any other.

@@ -32,18 +32,22 @@ const (
 	candidates  = 5 // for each step, of one kind
 )
 
+// restoreEvery says which share of the stories is built around a restore.
+var restoreEvery = 3
+
 // weights says how often a kind of step is tried. Most tries of those that need a particular message come to nothing.
 // A kind without a weight is in only a third of the stories, so that the rare ones meet each other there.
 var weights = map[string]int{
 	"publish": 10, "insert": 14, "change row": 7, "submit": 7, "apply": 2, "wait": 3, "receiver": 3, "sign up": 1, "upgrade": 2,
 	"recover": 8, "replay": 10, "replay all": 8, "seek": 4, "resolve": 6, "purge": 10, "repeat": 8, "reschedule": 3,
 	"cancel": 4, "cancel all": 4, "cancel delayed": 2, "withdraw": 3, "reinstate": 3, "erase": 2, "backup": 1, "restore": 4, "apply file": 6,
-	"pause": 3, "resume": 5, "switch on": 5, "resume customer": 6, "restore customer": 8, "resume cluster": 8,
+	"pause": 3, "resume": 5, "switch on": 5, "resume customer": 6, "restore customer": 8, "resume cluster": 30,
+	"repeat changes": 60,
 }
 
 // needs has the kinds of step that must come before a kind, apart from those that every story has.
 var needs = map[string][]string{
-	"apply file": {"save file", "delete"}, "save file": {"delete"}, "restore": {"backup"},
+	"apply file": {"save file", "delete"}, "save file": {"delete"}, "restore": {"backup"}, "repeat changes": {"backup", "restore"},
 	"retire": {"add version"}, "reinstate": {"withdraw"}, "choose version": {"add version"}, "resume cluster": {"pause cluster"}, "restore customer": {"delete customer"},
 }
 
@@ -77,8 +81,21 @@ func (a *author) write(missing []pair) (s story) {
 	if a.IntN(2) == 0 {
 		opening = slices.Insert(opening, 0, model.Step(model.AddVersion{}))
 	}
+	// A restore needs many steps after its point, which chance seldom gives it.
+	point, loss := storyLength, storyLength
+	if a.IntN(restoreEvery) == 0 {
+		point, loss = 8+a.IntN(10), 22+a.IntN(10)
+	}
 	for tries := 0; len(s) < storyLength; tries++ {
 		kind := pick(a, kinds)
+		switch {
+		case len(s) >= point:
+			kind, point = model.Backup{}, storyLength
+		case len(s) >= loss:
+			kind, loss = model.Restore{}, storyLength
+		case loss < storyLength && (kind == model.Backup{} || kind == model.Restore{}):
+			continue
+		}
 		if len(s) < len(opening) && tries < 100 {
 			kind = opening[len(s)]
 		}
@@ -163,8 +180,10 @@ func (a *author) try(kind model.Step) (best model.Step) {
 // changes reports whether a step has made a difference to the cluster, or will.
 func (a *author) changes(step model.Step, after *model.World) bool {
 	switch s := step.(type) {
-	case model.Wait, model.Backup, model.SaveFile, model.Kill, model.Maintain, model.Insert, model.ChangeRow:
+	case model.Wait, model.SaveFile, model.Kill, model.Maintain, model.Insert, model.ChangeRow:
 		return len(subjects(step, after)) > 1 || !a.can(model.Publish{})
+	case model.Backup, model.Restore, model.RepeatChanges:
+		return true
 	case model.Receiver:
 		inUse := slices.ContainsFunc(subjects(step, after), func(f model.Fact) bool {
 			return f.Target != "" && after.Customers[f.Customer].Targets[f.Target].Host == s.Host

@@ -90,6 +90,8 @@ var outside = map[string]string{
 		PublishRequest.submit_by PublishRequest.created_at SubmitRequest.submit_by SubmitRequest.created_at
 		LaneLimits.max_pending_bytes Stream.max_bytes CreateOperationRequest.confirms`,
 
+	"Only the outbox's relay sets it, which test/outbox covers.": `PublishRequest.lost_id SubmitRequest.lost_id`,
+
 	"It is a text for people, or travels unchanged beside the payload.": `
 		CatalogEventType.description CatalogEventType.example CatalogEventType.schema CatalogEventType.deprecated
 		Platform.portal Platform.attributes Stream.event_types Destination.description Destination.labels

@@ -9,6 +9,9 @@
 // There are two kinds of cluster. nodes_test.go simulates three nodes from init with default settings, on which weeks
 // can pass. outbox_test.go runs three processes, and takes the events from an outbox in a real PostgreSQL.
 //
+// restore_test.go has what both need to restore a backup, or a point of the log archive. Only a story that restores from
+// the archive gives its nodes one.
+//
 // Read play_test.go first. A new step needs:
 //
 //   - a struct with a method do in the model, such as SwitchOff in stopping.go

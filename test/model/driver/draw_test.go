@@ -96,6 +96,10 @@ func (a *author) draw(kind model.Step) model.Step {
 			value.SetBool(applies && isSetting || a.IntN(2) == 0)
 		case name == "Kind":
 			value.Set(reflect.ValueOf(kinds[target]))
+		case name == "Mistake":
+			if len(a.world.Undone) > 0 && a.IntN(3) > 0 {
+				value.SetString(pick(a, a.world.Undone).Kind)
+			}
 		case name == "Event", name == "KeyOf":
 			value.SetString(a.event(kind, name, customer))
 		default:
@@ -174,6 +178,8 @@ func (a *author) fit(step model.Step) model.Step {
 			s.Target = ""
 		}
 		return s
+	case model.Restore:
+		return model.Restore{Archive: a.world.Archived && a.IntN(4) > 0}
 	case model.ChangeRow:
 		if s.Cancel {
 			s.Delay = 0

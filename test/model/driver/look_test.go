@@ -40,7 +40,7 @@ func (p *play) look() (seen screens, busyUntil time.Time) {
 		}
 		v.say("", "", "paused", n.Paused != nil)
 		v.say("", "", "suspended", n.Suspended != nil)
-		if n.DeletionId != "" || n.DeleteAt != nil && n.DeleteAt.AsTime().Before(now().Add(shortGrace)) {
+		if n.DeletionId != "" || !p.world().Restored && n.DeleteAt != nil && n.DeleteAt.AsTime().Before(now().Add(shortGrace)) {
 			busyUntil = now().Add(shortGrace)
 			continue // it may go while its screens are read
 		}

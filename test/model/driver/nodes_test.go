@@ -2,7 +2,6 @@ package driver
 
 import (
 	"fmt"
-	"maps"
 	"testing"
 	"time"
 
@@ -16,19 +15,17 @@ import (
 
 // simulated is three nodes from init with default settings, on fake time.
 type simulated struct {
-	t      *testnode.T
-	nodes  *testnode.Cluster
-	conns  []*grpc.ClientConn
-	backup string
-	keys   trust.Shared // as they were at the backup
+	t     *testnode.T
+	nodes *testnode.Cluster
+	conns []*grpc.ClientConn
+	restorer
 }
 
 // simulate plays a story on new nodes. A story with an upgrade begins at the previous apply version.
 func simulate(t *testing.T, s story, departures []model.Departure, watch ...func(*play)) (failed *failure) {
 	testnode.Simulate(t, func(t *testnode.T) {
-		held := func(cfg *server.Config) { cfg.HoldUpgrade = s.upgrades() }
-		c := &simulated{t: t}
-		c.nodes = t.Init(time.Now(), testnode.DefaultShards, testnode.Persistent, held).Crashable().Grow(3)
+		c := &simulated{t: t, restorer: newRestorer(t, s)}
+		c.nodes = t.Init(time.Now(), testnode.DefaultShards, testnode.Persistent, c.configure).Crashable().Grow(3)
 		c.connect()
 		p := newPlay(t, c, 12*time.Second, departures)
 		p.note = func(format string, args ...any) { t.Note("driver", format, args...) }
@@ -42,6 +39,15 @@ func simulate(t *testing.T, s story, departures []model.Departure, watch ...func
 		c.nodes.StopAll()
 	})
 	return failed
+}
+
+func (c *simulated) configure(cfg *server.Config) {
+	cfg.HoldUpgrade = c.story.upgrades()
+	if c.archive != "" {
+		cfg.BackupTo = c.archive
+		cfg.BackupContinuous = true
+		cfg.BackupKeep = storyLength // each long wait makes one due, and the point must outlast them
+	}
 }
 
 // connect replaces the connections, which would otherwise wait long before they try a restarted node.
@@ -69,20 +75,26 @@ func (c *simulated) intercept(p *play, step model.Step) (model.Answer, bool) {
 		c.nodes.Start(id)
 		c.connect()
 	case model.Backup:
-		c.backup = c.t.Backup(c.nodes.Client().Cluster())
-		var err error
-		c.keys, err = c.nodes.Machines["n1"].Credentials.Shared()
-		c.t.Must(err)
-		p.backedUpKeys = maps.Clone(p.keys)
+		c.backUp(p, func() string { return c.t.Backup(c.nodes.Client().Cluster()) })
+	case model.Maintain:
+		c.copyKeys()
+		return "", false
 	case model.Restore:
+		location, goal := c.pointOf(p, s)
 		c.nodes.StopAll()
-		c.nodes = c.nodes.InitRestored(c.backup, c.keys).Grow(3)
+		c.nodes = c.nodes.InitRestored(location, goal, c.copyKeys()).Grow(3)
 		c.connect()
-		p.keys = maps.Clone(p.backedUpKeys)
 	default:
 		return "", false
 	}
 	return model.Accepted, true
+}
+
+func (c *simulated) copyKeys() trust.Shared {
+	shared, err := c.nodes.Machines["n1"].Credentials.Shared()
+	c.t.Must(err)
+	shared.ClusterKeys = []byte(c.keepKeys(shared.ClusterKeys))
+	return shared
 }
 
 // wait lets time pass. A simulated day of running nodes would take a quarter of an hour, so in a long wait they are

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"sync/atomic"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -14,10 +15,12 @@ import (
 
 // notes is what the users have written down, because the model knows things only by their names.
 type notes struct {
-	keys, backedUpKeys map[model.For]*sealanev1.CreateApiKeyResponse
-	secrets            map[string][]string // by customer and target, in the order of their generation
-	behaviours         map[string]model.Behaviour
-	file               *sealanev1.Destination
+	keys       map[keyOf]*sealanev1.CreateApiKeyResponse
+	restoredIn int                 // the number of the last step that was a restore
+	spans      [][2]time.Time      // when each step began and ended
+	secrets    map[string][]string // by customer and target, in the order of their generation
+	behaviours map[string]model.Behaviour
+	file       *sealanev1.Destination
 
 	sent     map[string]obj        // the request of each event
 	delayed  map[string]string     // the ID of the message under which an event waited for its deliver_at
@@ -30,9 +33,19 @@ type notes struct {
 	used       map[string]bool // the calls and the fields of their requests, if a test asks for them
 }
 
+// keyOf names an API key by its role and the number of its owner, since a restore can bring back a name's former owner.
+type keyOf struct {
+	owner int
+	by    model.Caller
+}
+
+func (p *play) key(customer string, by model.Caller) *sealanev1.CreateApiKeyResponse {
+	return p.keys[keyOf{p.world().Customers[customer].Owner, by}]
+}
+
 func newNotes() notes {
 	return notes{
-		keys:       map[model.For]*sealanev1.CreateApiKeyResponse{},
+		keys:       map[keyOf]*sealanev1.CreateApiKeyResponse{},
 		secrets:    map[string][]string{},
 		behaviours: map[string]model.Behaviour{},
 		sent:       map[string]obj{},

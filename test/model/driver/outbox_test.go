@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -14,6 +15,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 
+	"github.com/sealane/sealane/internal/management/backup"
 	"github.com/sealane/sealane/outbox"
 	"github.com/sealane/sealane/test/model"
 	"github.com/sealane/sealane/test/support/postgres"
@@ -41,7 +43,7 @@ func canPlayInRealTime(step model.Step) bool {
 	if s, ok := step.(model.Receiver); ok {
 		return s.Becomes == model.Healthy || s.Host == workersHost && (s.Becomes == model.Away || s.Becomes == model.Refusing)
 	}
-	leftOut := []string{"publish", "submit", "repeat", "wait", "set grace", "backup", "restore", "upgrade"}
+	leftOut := []string{"publish", "submit", "repeat", "wait", "set grace", "upgrade"}
 	return !slices.Contains(leftOut, kindOf(step))
 }
 
@@ -56,13 +58,14 @@ type processes struct {
 	rows  map[string]string // the name of each row's event, by the row's ID
 	url   string
 	relay *realnode.Process
+	restorer
 }
 
 func playWithOutbox(t *testing.T, s story, departures []model.Departure, watch ...func(*play)) (failed *failure) {
 	programs.Find(t, "postgres")
 	// The subtest ends the processes before the next story begins.
 	t.Run("processes", func(t *testing.T) {
-		p := newPlay(t, startProcesses(t), time.Minute, departures)
+		p := newPlay(t, startProcesses(t, s), time.Minute, departures)
 		p.note = t.Logf
 		for _, f := range watch {
 			f(p)
@@ -72,7 +75,7 @@ func playWithOutbox(t *testing.T, s story, departures []model.Departure, watch .
 	return failed
 }
 
-func startProcesses(t *testing.T) *processes {
+func startProcesses(t *testing.T, s story) *processes {
 	dir, err := os.MkdirTemp("", "sealane-model-")
 	testcheck.NoError(t, err)
 	t.Cleanup(func() { testcheck.NoError(t, os.RemoveAll(dir)) })
@@ -82,23 +85,21 @@ func startProcesses(t *testing.T) *processes {
 	t.Cleanup(server.Crash)
 	url := fmt.Sprintf("postgres://app@/postgres?host=%s&port=5432", dir)
 
-	c := &processes{t: t, site: realnode.InitCluster(t, 3), rows: map[string]string{}, url: url}
+	c := &processes{t: t, restorer: newRestorer(t, s), rows: map[string]string{}, url: url}
+	var flags []string
+	if c.archive != "" {
+		flags = []string{"--set", "backup-to=" + c.archive, "--set", "backup-continuous=true"}
+	}
+	c.site = realnode.InitCluster(t, 3, flags...)
 	c.db, err = pgx.Connect(t.Context(), url)
 	testcheck.NoError(t, err)
 	c.site.CLI("outbox", "init", "--database", url)
 	roles := "submitter,consumer,reader,operator,admin,platform,cluster"
 	created := c.site.CLI("api-key", "create", "driver", "--role", roles, "--reason", "a story")
 	c.key = strings.TrimSpace(created)
-	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM(testfile.Read(t, c.site.CA))
 	for _, n := range c.site.Nodes {
 		n.Stop()
-		n.Flags = []string{"--outbox-database", url, "--outbox-namespace", "*"}
-		n.Start()
-		conn, err := grpc.NewClient(n.GRPC, grpc.WithTransportCredentials(credentials.NewTLS(&tls.Config{RootCAs: roots})))
-		testcheck.NoError(t, err)
-		t.Cleanup(func() { testcheck.NoError(t, conn.Close()) })
-		c.conns = append(c.conns, conn)
+		c.start(n)
 	}
 	testwait.Until(t, "the table's owner", func() bool {
 		return strings.Contains(c.site.CLI("outbox", "status", "--database", url), "belongs to cluster")
@@ -108,6 +109,54 @@ func startProcesses(t *testing.T) *processes {
 	staging.Start()
 	staging.Await(t, "takes no rows")
 	return c
+}
+
+// start starts a node that relays the outbox, and connects to it.
+func (c *processes) start(n *realnode.Node) {
+	n.Flags = []string{"--outbox-database", c.url, "--outbox-namespace", "*"}
+	n.Start()
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM(testfile.Read(c.t, c.site.CA))
+	conn, err := grpc.NewClient(n.GRPC, grpc.WithTransportCredentials(credentials.NewTLS(&tls.Config{RootCAs: roots})))
+	testcheck.NoError(c.t, err)
+	c.t.Cleanup(func() { testcheck.NoError(c.t, conn.Close()) })
+	c.conns = append(c.conns, conn)
+}
+
+// restore replaces the cluster by the manual's commands.
+func (c *processes) restore(location string, goal backup.Goal) {
+	testcheck.NoError(c.t, c.relay.Kill())
+	for _, n := range c.site.Nodes {
+		n.Kill()
+	}
+	keys := c.t.TempDir()
+	for _, name := range []string{realnode.SettingsFile, "auth.yaml", "credentials/authority.pem"} {
+		testfile.Write(c.t, filepath.Join(keys, filepath.Base(name)), string(c.file(name)))
+	}
+	testfile.Write(c.t, filepath.Join(keys, "cluster.keys"), c.keepKeys(c.file(clusterKeys)))
+	c.site = realnode.NewSite(c.t)
+	c.conns = nil
+	first := c.site.Add(c.site.Binary)
+	c.site.Init(first, "--keys", keys)
+	restore := []string{"backup", "restore", location, "--data-dir", first.Dir, "--node-id", first.ID}
+	if goal.Cluster != "" {
+		restore = append(restore, "--cluster", goal.Cluster, "--until", goal.Until.Format(time.RFC3339Nano))
+	}
+	c.t.Log(c.site.CLI(restore...))
+	c.start(first)
+	for range 2 {
+		n := c.site.Add(c.site.Binary)
+		c.site.Init(n, "--set", "allow-loopback-destinations=true")
+		c.start(n)
+	}
+	c.startRelay()
+}
+
+const clusterKeys = "credentials/cluster.keys"
+
+// file reads one of the first node's files.
+func (c *processes) file(name string) []byte {
+	return testfile.Read(c.t, filepath.Join(filepath.Dir(c.site.Nodes[0].Config), name))
 }
 
 func (c *processes) startRelay() {
@@ -120,13 +169,24 @@ func (c *processes) startRelay() {
 
 func (c *processes) conn(node int) (grpc.ClientConnInterface, string) { return c.conns[node], c.key }
 
-func (c *processes) intercept(_ *play, step model.Step) (model.Answer, bool) {
+func (c *processes) intercept(p *play, step model.Step) (model.Answer, bool) {
 	switch s := step.(type) {
 	case model.Kill:
 		c.site.Nodes[s.Node].Kill()
 		testcheck.NoError(c.t, c.relay.Kill())
 		c.site.Nodes[s.Node].Start()
 		c.startRelay()
+	case model.Maintain:
+		c.keepKeys(c.file(clusterKeys))
+		return "", false
+	case model.Backup:
+		c.backUp(p, func() string {
+			dir := c.t.TempDir()
+			c.site.CLI("backup", "create", dir)
+			return dir
+		})
+	case model.Restore:
+		c.restore(c.pointOf(p, s))
 	case model.ChangeRow:
 		testcheck.NoError(c.t, c.change(s))
 	case model.Insert:

@@ -94,8 +94,9 @@ func missingPairs(played map[string]bool, can func(model.Step) bool) (missing []
 	for _, first := range allSteps {
 		for _, second := range allSteps {
 			p := pair{kindOf(first), kindOf(second)}
-			// A customer has no target or event when it signs up, and a cluster is upgraded once.
-			reachable := !slices.Contains(p[:], "sign up") && p != pair{"upgrade", "upgrade"}
+			// A customer has no target or event when it signs up, and a cluster is upgraded once, before any repeat.
+			reachable := !slices.Contains(p[:], "sign up") && p != pair{"upgrade", "upgrade"} &&
+				p != pair{"repeat changes", "upgrade"}
 			if can(first) && can(second) && reachable && !played[p.String()] {
 				missing = append(missing, p)
 			}

@@ -155,6 +155,7 @@ func (p *play) possible(steps ...model.Step) bool {
 func (p *play) make(steps []model.Step) {
 	answers := make([]input, len(steps))
 	failures := make([]*failure, len(steps))
+	began := p.world().Now
 	var making sync.WaitGroup
 	for i, step := range steps {
 		work := func() {
@@ -167,6 +168,7 @@ func (p *play) make(steps []model.Step) {
 		}
 	}
 	making.Wait()
+	p.spans = append(p.spans, [2]time.Time{began, now()})
 	for _, failed := range failures {
 		if failed != nil {
 			panic(failed)
@@ -236,11 +238,14 @@ func (p *play) branch(histories [][]input) {
 	p.worlds = kept
 }
 
+// firstLook is the least time between two steps.
+const firstLook = 40 * time.Millisecond
+
 // settle waits until nothing is owed, the screens agree with the model, and nothing is about to be sent.
 func (p *play) settle() {
 	began := now()
 	deadline := began.Add(p.patience)
-	for pause := 40 * time.Millisecond; ; pause = min(2*pause, 2*time.Second) {
+	for pause := firstLook; ; pause = min(2*pause, 2*time.Second) {
 		p.pause(pause)
 		p.work()
 		p.tell(append(p.arrivals(), advance(now()))...)

@@ -18,7 +18,7 @@ var allSteps = []m.Step{
 	m.Publish{}, m.Submit{}, m.Insert{}, m.ChangeRow{}, m.Repeat{}, m.Reschedule{}, m.Receiver{},
 	m.Replay{}, m.ReplayAll{}, m.Recover{}, m.Seek{}, m.Resolve{},
 	m.Cancel{}, m.CancelDelayed{}, m.CancelAll{}, m.Withdraw{}, m.Reinstate{}, m.Purge{}, m.Erase{},
-	m.Wait{}, m.Kill{}, m.Maintain{}, m.Upgrade{}, m.Backup{}, m.Restore{},
+	m.Wait{}, m.Kill{}, m.Maintain{}, m.Upgrade{}, m.Backup{}, m.Restore{}, m.RepeatChanges{},
 }
 
 // inPortal has the steps that the portal offers.
@@ -38,8 +38,11 @@ func possible(w *m.World, step m.Step) bool {
 	case m.Retire:
 		return w.Platform.HasVersions
 	case m.Insert:
-		return !s.BothVersions || s.Target == "" && versioned(w, s.Content)
+		return len(w.Undone) == 0 && (!s.BothVersions || s.Target == "" && versioned(w, s.Content))
 	case m.ChangeRow:
+		if w.Backup != nil {
+			return false // the model does not carry out a change again that a restore has lost
+		}
 		row := w.Row(s.Event)
 		if row == nil || row.State != "published" || w.Customers[row.Customer] == nil || row.Target == "" {
 			return row != nil
@@ -58,15 +61,55 @@ func possible(w *m.World, step m.Step) bool {
 		if !w.Upgraded && s.For >= 30*day {
 			return false
 		}
-		return (s.For < time.Hour || !expiryRacesRetention(w)) && !keepsOtherPartitions(w, s)
+		return (s.For < time.Hour || !expiryRacesRetention(w)) && !keepsOtherPartitions(w, s) &&
+			(s.For < 30*day || !mayBeBehind(w))
+	case m.Backup:
+		return len(w.Undone) == 0
 	case m.Restore:
-		return w.Backup != nil
+		return w.Backup != nil && (w.Archived || !s.Archive)
+	case m.RepeatChanges:
+		return len(w.Undone) > 0 && !seeksTwice(w) && (s.Mistake == "" || mayLeaveOut(w, s.Mistake))
 	case interface{ Who() m.For }:
 		c := w.Customers[s.Who().Customer]
 		offered := s.Who().By != m.ByLink || slices.Contains(inPortal, kindOf(step)) && kinds[field(step, "Target")] == m.Endpoint
 		return c != nil && offered && possibleFor(w, c, step) && (w.Upgraded || !needsVersion15(w, c, step))
 	}
 	return true
+}
+
+// seeksTwice reports whether a repeated seek would give a group a second message of an event that waits. A delivery
+// to a worker does not say which of the two it is.
+func seeksTwice(w *m.World) bool {
+	return slices.ContainsFunc(w.Undone, func(change m.Change) bool {
+		s, seeks := change.Step.(m.Seek)
+		c := w.Customers[s.Customer]
+		return seeks && !s.ToEnd && c != nil && kinds[s.Target] == m.Group && c.Target(s.Target) != nil &&
+			c.Target(s.Target).Has((*m.Message).Queued)
+	})
+}
+
+// mayLeaveOut reports whether the first undone change of a kind can be the mistake. The driver finds it by its time, so
+// it must not have raced with another.
+func mayLeaveOut(w *m.World, kind string) bool {
+	i := slices.IndexFunc(w.Undone, func(change m.Change) bool { return change.Kind == kind })
+	if i < 0 || kind == "AddVersion" { // the model does not refuse the steps that name a missing version
+		return false
+	}
+	others := slices.Delete(slices.Clone(w.Undone), i, i+1)
+	return !slices.ContainsFunc(others, func(other m.Change) bool { return other.At.Sub(w.Undone[i].At).Abs() < firstLook })
+}
+
+// mayBeBehind reports whether the platform has paused an endpoint that takes no events, and may have been restored. A
+// restore makes it read its latest events again, and nothing says how many of those the stream then keeps for it.
+func mayBeBehind(w *m.World) bool {
+	for _, c := range w.Customers {
+		for _, t := range c.Targets {
+			if w.Backup != nil && t.Paused && t.PausedBy == m.ByPlatform && (t.Off || t.Disabled) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // keepsOtherPartitions reports whether a wait leaves several events past their retention, in a stream with several

@@ -52,10 +52,10 @@ func (p *play) as(who model.For, node int) caller {
 		link, err := ask[*sealanev1.CreatePortalLinkResponse](c, obj{})
 		c.token = link.Token
 		if err != nil {
-			c.token = p.keys[model.For{By: model.ByAdmin, Customer: who.Customer}].Key // which is refused as an old link is
+			c.token = p.key(who.Customer, model.ByAdmin).Key // which is refused as an old link is
 		}
 	default:
-		c.token = p.keys[who].Key
+		c.token = p.key(who.Customer, who.By).Key
 	}
 	return c
 }
@@ -81,6 +81,8 @@ func (c caller) platformStep(step model.Step) model.Answer {
 		return c.operate("pause_cluster", obj{})
 	case model.ResumeCluster:
 		return c.operate("resume_cluster", obj{})
+	case model.RepeatChanges:
+		return c.repeatChanges(s)
 	case model.Upgrade:
 		return c.operate("upgrade_cluster", obj{})
 	case model.Maintain:
@@ -100,7 +102,7 @@ func (c caller) platformStep(step model.Step) model.Answer {
 	case model.RestoreCustomer:
 		return outside.operate("restore_namespace", obj{"namespace": name})
 	case model.RevokeKey:
-		key := c.keys[model.For{By: s.Key, Customer: name}].GetApiKey()
+		key := c.key(name, s.Key).GetApiKey()
 		return call[*sealanev1.RevokeApiKeyResponse](outside, obj{"id": key.GetId(), "reason": "a story"})
 	case model.SetQuota:
 		change := obj{"quota": obj{"destinations": s.Destinations}, "reason": "a story"}
@@ -148,7 +150,7 @@ func (c caller) signUp(s model.SignUp) model.Answer {
 		model.ByAdmin: {"admin", "submitter"}, model.ByOperator: {"operator"}, model.ByReader: {"reader"},
 	} {
 		key := obj{"name": "key-" + by, "namespace": s.Customer, "roles": roles, "reason": "a story"}
-		c.keys[model.For{By: by, Customer: s.Customer}] = must[*sealanev1.CreateApiKeyResponse](c, key)
+		c.keys[keyOf{c.world().Owners + 1, by}] = must[*sealanev1.CreateApiKeyResponse](c, key)
 	}
 	return model.Accepted
 }

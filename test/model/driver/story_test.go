@@ -61,6 +61,11 @@ func field(step model.Step, name string) string {
 // upgrades reports whether the story begins at the previous apply version.
 func (s story) upgrades() bool { return slices.Contains(s, model.Step(model.Upgrade{})) }
 
+// restores reports whether the story restores from the log archive, or else whether it restores a backup.
+func (s story) restores(archive bool) bool {
+	return slices.Contains(s, model.Step(model.Restore{Archive: archive}))
+}
+
 func (s story) String() string {
 	var text strings.Builder
 	for _, step := range s {

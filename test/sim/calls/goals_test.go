@@ -93,6 +93,9 @@ func allGoals() (goals []goal) {
 				names = append(names, string(field.Name()))
 			}
 			g := goal{method: method, path: strings.Join(names, ".")}
+			if g.path == "repeat_changes" {
+				return // it needs a restored cluster, which the model's driver has
+			}
 			if method == "CreateOperation" && len(fields) == 1 && inOneof(fields[0]) {
 				goals = append(goals, g)
 			}

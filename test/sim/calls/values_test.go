@@ -21,6 +21,8 @@ var undrawn = []string{
 	// These must agree with the catalog of the moment. Package whole covers them.
 	"CatalogEventType.replaces", "CatalogEventType.retired", "Subscribe.opt_in", "Subscription.opt_in",
 	"PublishRequest.versions",
+	// Only a restored cluster takes these. The packages test/outbox and test/node cover them.
+	"lost_id", "leave_out",
 	// Output only.
 	"DeleteNamespace.grace",
 }

@@ -39,9 +39,9 @@ func (t *T) Init(authorityMade time.Time, change ...func(*server.Config)) *Clust
 	return c
 }
 
-// InitRestored is Init with a backup of this cluster and a copy of its keys, as with `sealane init --keys`. The
+// InitRestored is Init with a point of this cluster and a copy of its keys, as with `sealane init --keys`. The
 // machines must be Persistent.
-func (c *Cluster) InitRestored(location string, shared trust.Shared) *Cluster {
+func (c *Cluster) InitRestored(location string, goal backup.Goal, shared trust.Shared) *Cluster {
 	t := c.t
 	t.Helper()
 	restored := t.NewCluster(1, c.changes...)
@@ -52,7 +52,7 @@ func (c *Cluster) InitRestored(location string, shared trust.Shared) *Cluster {
 	m := restored.Machines["n1"]
 	m.Config.Shards = 0 // the backup decides
 	restored.install(m, shared, trust.NewMemberKey())
-	point, err := backup.FindPoint(t.Context(), location, backup.Goal{}, nil)
+	point, err := backup.FindPoint(t.Context(), location, goal, nil)
 	t.Must(err)
 	_, err = point.Restore(t.Context(), backup.RestoreOptions{DataDir: DataDir, NodeID: "n1", Logger: m.Log, FS: m.Disk})
 	t.Must(err)

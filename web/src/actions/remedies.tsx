@@ -1,5 +1,7 @@
 import type { VNode } from "preact";
 import { useContext } from "preact/hooks";
+import { api } from "../api/client";
+import { useQuery } from "../api/query";
 import type { Cluster, EventFate, EventTrace, Finding, Stop, Waiting } from "../api/schema";
 import { link } from "../lib/router";
 import { Caller, useRights } from "../shell/session";
@@ -29,9 +31,13 @@ const findingOperations: Record<string, keyof typeof clusterTexts> = {
   removal_held: "reset_clock",
 };
 
-export function useFindingRemedy({ paused }: Cluster) {
+const changesWaiting = (cluster?: Cluster) => Number(cluster?.restored?.changes_waiting ?? 0);
+
+export function useFindingRemedy(cluster: Cluster) {
   const { may } = useRights();
+  const { paused } = cluster;
   return (finding: Finding): Offer => {
+    if (finding.kind === "paused" && changesWaiting(cluster)) return false;
     // In a restored cluster, the first resume ends only the pause of the restore.
     if (finding.kind === (paused ? "paused" : "paused_by_operator"))
       return may("resume_cluster") && resumeAction("resume_cluster", "", [], paused ? restoredWarning : "");
@@ -47,10 +53,12 @@ export function useFindingRemedy({ paused }: Cluster) {
 export type Subject = { destination?: string; subscribes?: boolean };
 
 /** Turns the action that the server names for a stop into a control, if the caller may use it. */
-export function useStopAction() {
+export function useStopAction(stops: Stop[]) {
   const { may, mayCall } = useRights();
   const { namespace } = useContext(Caller);
-  return (stop: Stop, stops: Stop[], { destination = "", subscribes = false }: Subject): Offer => {
+  const restored = may("resume_cluster") && stops.some(({ cause }) => cause === "CLUSTER_RESTORED");
+  const cluster = useQuery<Cluster>(restored ? api(["cluster"]) : "");
+  return (stop: Stop, { destination = "", subscribes = false }: Subject): Offer => {
     const { action, cause } = stop;
     // Stops with the same action end one at a time, and in their order.
     if (stops.find((other) => other.action === action) !== stop) return false;
@@ -60,6 +68,8 @@ export function useStopAction() {
       case "restore_namespace":
         return may(action) && resumeAction(action, namespace, rest, "Its keys and links work again.");
       case "resume_cluster":
+        if (restored && !cluster.data && !cluster.error) return false;
+        if (changesWaiting(cluster.data)) return { label: "Review the undone changes", opens: link(["cluster"]) };
         return may(action) && resumeAction(action, "", rest, cause === "CLUSTER_RESTORED" ? restoredWarning : "");
       case "resume_namespace":
         return may(action) && resumeAction(action, namespace, rest);

@@ -201,6 +201,8 @@ export type CheckOutboxResponse = {
   awaits_resume: boolean;
   rooms: OutboxRoom[];
   recognized: boolean;
+  restored_point_age: string;
+  resume_age: string;
 };
 export type Circuit = {
   phase: CircuitPhase;
@@ -348,6 +350,7 @@ export type CreateOperationRequest = {
   pause_namespace?: PauseNamespace;
   resume_namespace?: ResumeNamespace;
   restore_namespace?: RestoreNamespace;
+  repeat_changes?: RepeatChanges;
 };
 export type CreateOperationResponse = {
   operation?: Operation;
@@ -1127,6 +1130,10 @@ export type ListUncertainAttemptsResponse = {
   counts: UncertainCount[];
   counts_capped: boolean;
 };
+export type ListUndoneChangesResponse = {
+  changes: UndoneChange[];
+  next_page_token: string;
+};
 export type Message = {
   id: string;
   namespace: string;
@@ -1351,6 +1358,7 @@ export type Operation = {
   pause_namespace?: PauseNamespace;
   resume_namespace?: ResumeNamespace;
   restore_namespace?: RestoreNamespace;
+  repeat_changes?: RepeatChanges;
   canonical_sha256: string;
   registered_at?: string;
   registered_position: string;
@@ -1550,6 +1558,7 @@ export type PublishRequest = {
   deliver_at?: string;
   expire_at?: string;
   versions: Record<string, string>;
+  lost_id: string;
 };
 export type PublishResponse = {
   entry_id: string;
@@ -1680,6 +1689,9 @@ export type RepairReplicas = {
   control_group: boolean;
   from_node_id: string;
 };
+export type RepeatChanges = {
+  leave_out: string;
+};
 export type RepinMessages = {
   destination: string;
   from_version: number;
@@ -1770,6 +1782,9 @@ export type RestoredBackup = {
   restored_at?: string;
   archive_round: string;
   later_changes: string;
+  changes: string;
+  changes_waiting: string;
+  changes_unknown: string[];
 };
 export type ResumeCluster = {
   force: boolean;
@@ -2023,6 +2038,7 @@ export type SubmitRequest = {
   event_type: string;
   namespace: string;
   created_at?: string;
+  lost_id: string;
 };
 export type SubmitResponse = {
   message_id: string;
@@ -2184,6 +2200,17 @@ export type UncertaintyPolicy = {
   when_exhausted: WhenExhausted;
   probe?: HttpProbe;
 };
+export type UndoneChange = {
+  number: string;
+  at?: string;
+  actor: string;
+  kind: string;
+  namespace: string;
+  description: string;
+  state: UndoneState;
+  detail: string;
+};
+export type UndoneState = "STATE_UNSPECIFIED" | "WAITING" | "REPEATED" | "LEFT_OUT" | "NEEDLESS";
 export type UpdateDestinationRequest = {
   name: string;
   destination?: Destination;

@@ -11,6 +11,7 @@ import { Loaded, Notice } from "../ui/states";
 import { type Column, Table } from "../ui/Table";
 import { Amount, prose, Time } from "../ui/values";
 import { Findings, Health } from "./Findings";
+import { UndoneChanges } from "./UndoneChanges";
 
 type Props = { cluster: Cluster };
 type Group = Shard & { name: string };
@@ -36,6 +37,7 @@ export function ClusterPage() {
             <ActionButton action={pause(cluster)} />
           </PageHeader>
           <Findings cluster={cluster} />
+          {cluster.paused && cluster.restored && <UndoneChanges restored={cluster.restored} />}
           {cluster.upgrade_status && <Notice tone="info">{prose(cluster.upgrade_status)}</Notice>}
           {cluster.recovery_point && <RecoveryCard point={cluster.recovery_point} />}
           <Card title="Nodes">

@@ -13,14 +13,14 @@ function originOf({ since, actor, reason }: Stop) {
 
 /** The server's reasons why nothing is sent. With a subject, each has the button that ends it. */
 export function StopList({ stops = [], subject }: { stops?: Stop[]; subject?: Subject }) {
-  const actionFor = useStopAction();
+  const actionFor = useStopAction(stops);
   return stops.map((stop) => (
     <div key={stop.cause} class="spread stop">
       <div class="breakable">
         {prose(stop.explanation)}
         <small>{originOf(stop)}</small>
       </div>
-      <ActionButton action={subject && actionFor(stop, stops, subject)} look="primary" />
+      <ActionButton action={subject && actionFor(stop, subject)} look="primary" />
     </div>
   ));
 }

@@ -1,5 +1,13 @@
 import type { ComponentChildren } from "preact";
-import type { Fate, GenerationState, OperationState, SendState, SendStatus, SideEffect } from "../api/schema";
+import type {
+  Fate,
+  GenerationState,
+  OperationState,
+  SendState,
+  SendStatus,
+  SideEffect,
+  UndoneChange,
+} from "../api/schema";
 import { words } from "../lib/format";
 
 export type Tone = "good" | "bad" | "warn" | "info" | "plain";
@@ -14,6 +22,7 @@ const tones: Record<string, Tone> = {
   COMPLETED: "good",
   SENDING: "good",
   READY: "good",
+  REPEATED: "good",
   DEAD_LETTERED: "bad",
   EXPIRED: "bad",
   NOT_PUBLISHED: "bad",
@@ -36,7 +45,9 @@ const tones: Record<string, Tone> = {
   RETRY_WAIT: "info",
   REGISTERED: "info",
   APPLYING: "info",
-} satisfies Partial<Record<GenerationState | SideEffect | OperationState | SendState | Fate, Tone>>;
+} satisfies Partial<
+  Record<GenerationState | SideEffect | OperationState | SendState | Fate | UndoneChange["state"], Tone>
+>;
 
 export const toneOf = (state: string) => tones[state] ?? "plain";
 export const State = ({ of }: { of: string }) => <Badge tone={toneOf(of)}>{words(of)}</Badge>;

@@ -12,6 +12,8 @@ type Props<Row> = {
   empty?: ComponentChildren;
   selected?: Row[];
   onSelect?: (rows: Row[]) => void;
+  /** By default every row can be selected. */
+  selectable?: (row: Row) => boolean;
   /** By default a click on a row follows its first link. */
   onOpen?: (row: Row) => void;
 };
@@ -23,11 +25,13 @@ export function Table<Row>({
   empty,
   selected = [],
   onSelect,
+  selectable = () => true,
   onOpen,
 }: Props<Row> & { rows: Row[] }) {
   if (!rows.length) return <>{empty}</>;
   const isSelected = (row: Row) => selected.some((other) => id(other) === id(row));
-  const all = rows.every(isSelected);
+  const choices = rows.filter(selectable);
+  const all = choices.length > 0 && choices.every(isSelected);
   const toggled = (row: Row) =>
     isSelected(row) ? selected.filter((other) => id(other) !== id(row)) : [...selected, row];
   const classOf = ({ numeric, minor }: Column<Row>) => `${numeric ? "numeric" : ""} ${minor ? "minor" : ""}`;
@@ -47,7 +51,7 @@ export function Table<Row>({
                   type="checkbox"
                   aria-label="Select this page"
                   checked={all}
-                  onChange={() => onSelect(all ? [] : rows)}
+                  onChange={() => onSelect(all ? [] : choices)}
                 />
               </th>
             )}
@@ -67,6 +71,7 @@ export function Table<Row>({
                     type="checkbox"
                     aria-label={`Select ${id(row)}`}
                     checked={isSelected(row)}
+                    disabled={!selectable(row)}
                     onChange={() => onSelect(toggled(row))}
                   />
                 </td>

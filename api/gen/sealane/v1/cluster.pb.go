@@ -294,11 +294,16 @@ type RestoredBackup struct {
 	// The round of the log archive that was replayed to; empty if only the backup was restored. With a round, began is
 	// when that round began.
 	ArchiveRound string `protobuf:"bytes,5,opt,name=archive_round,json=archiveRound,proto3" json:"archive_round,omitempty"`
-	// Counts the erasures, revocations and other changes that the archive has from after the restored point, and that
-	// this cluster therefore lacks, for people to read. Empty if there were none.
-	LaterChanges  string `protobuf:"bytes,6,opt,name=later_changes,json=laterChanges,proto3" json:"later_changes,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// Counts the changes that the restore has undone, by their kinds, for people to read. Empty if there were none.
+	LaterChanges string `protobuf:"bytes,6,opt,name=later_changes,json=laterChanges,proto3" json:"later_changes,omitempty"`
+	// How many undone changes ListUndoneChanges has.
+	Changes uint64 `protobuf:"varint,7,opt,name=changes,proto3" json:"changes,omitempty"`
+	// How many of them must be repeated or left out before the resume.
+	ChangesWaiting uint64 `protobuf:"varint,8,opt,name=changes_waiting,json=changesWaiting,proto3" json:"changes_waiting,omitempty"`
+	// The times of which the changes cannot be known, for people to read.
+	ChangesUnknown []string `protobuf:"bytes,9,rep,name=changes_unknown,json=changesUnknown,proto3" json:"changes_unknown,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *RestoredBackup) Reset() {
@@ -371,6 +376,27 @@ func (x *RestoredBackup) GetLaterChanges() string {
 		return x.LaterChanges
 	}
 	return ""
+}
+
+func (x *RestoredBackup) GetChanges() uint64 {
+	if x != nil {
+		return x.Changes
+	}
+	return 0
+}
+
+func (x *RestoredBackup) GetChangesWaiting() uint64 {
+	if x != nil {
+		return x.ChangesWaiting
+	}
+	return 0
+}
+
+func (x *RestoredBackup) GetChangesUnknown() []string {
+	if x != nil {
+		return x.ChangesUnknown
+	}
+	return nil
 }
 
 // A node.
@@ -859,7 +885,7 @@ const file_sealane_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"continuous\x18\x02 \x01(\bR\n" +
 	"continuous\x12\x1c\n" +
-	"\x06detail\x18\x03 \x01(\tB\x04\x98\xa7&\x01R\x06detail\"\xa0\x02\n" +
+	"\x06detail\x18\x03 \x01(\tB\x04\x98\xa7&\x01R\x06detail\"\x92\x03\n" +
 	"\x0eRestoredBackup\x12!\n" +
 	"\tbackup_id\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\bbackupId\x12&\n" +
 	"\vincarnation\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\vincarnation\x120\n" +
@@ -867,7 +893,10 @@ const file_sealane_v1_cluster_proto_rawDesc = "" +
 	"\vrestored_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"restoredAt\x12)\n" +
 	"\rarchive_round\x18\x05 \x01(\tB\x04\x98\xa7&\x01R\farchiveRound\x12)\n" +
-	"\rlater_changes\x18\x06 \x01(\tB\x04\x98\xa7&\x01R\flaterChanges\"\x89\x05\n" +
+	"\rlater_changes\x18\x06 \x01(\tB\x04\x98\xa7&\x01R\flaterChanges\x12\x18\n" +
+	"\achanges\x18\a \x01(\x04R\achanges\x12'\n" +
+	"\x0fchanges_waiting\x18\b \x01(\x04R\x0echangesWaiting\x12-\n" +
+	"\x0fchanges_unknown\x18\t \x03(\tB\x04\x98\xa7&\x01R\x0echangesUnknown\"\x89\x05\n" +
 	"\x04Node\x12\x14\n" +
 	"\x02id\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x02id\x12'\n" +
 	"\fgrpc_address\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\vgrpcAddress\x12'\n" +

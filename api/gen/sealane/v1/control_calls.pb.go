@@ -75,6 +75,7 @@ type CreateOperationRequest struct {
 	//	*CreateOperationRequest_PauseNamespace
 	//	*CreateOperationRequest_ResumeNamespace
 	//	*CreateOperationRequest_RestoreNamespace
+	//	*CreateOperationRequest_RepeatChanges
 	Parameters    isCreateOperationRequest_Parameters `protobuf_oneof:"parameters"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -471,6 +472,15 @@ func (x *CreateOperationRequest) GetRestoreNamespace() *RestoreNamespace {
 	return nil
 }
 
+func (x *CreateOperationRequest) GetRepeatChanges() *RepeatChanges {
+	if x != nil {
+		if x, ok := x.Parameters.(*CreateOperationRequest_RepeatChanges); ok {
+			return x.RepeatChanges
+		}
+	}
+	return nil
+}
+
 type isCreateOperationRequest_Parameters interface {
 	isCreateOperationRequest_Parameters()
 }
@@ -660,6 +670,11 @@ type CreateOperationRequest_RestoreNamespace struct {
 	RestoreNamespace *RestoreNamespace `protobuf:"bytes,70,opt,name=restore_namespace,json=restoreNamespace,proto3,oneof"`
 }
 
+type CreateOperationRequest_RepeatChanges struct {
+	// Makes the changes again that a restore has undone.
+	RepeatChanges *RepeatChanges `protobuf:"bytes,71,opt,name=repeat_changes,json=repeatChanges,proto3,oneof"`
+}
+
 func (*CreateOperationRequest_Replay) isCreateOperationRequest_Parameters() {}
 
 func (*CreateOperationRequest_Resolve) isCreateOperationRequest_Parameters() {}
@@ -733,6 +748,8 @@ func (*CreateOperationRequest_PauseNamespace) isCreateOperationRequest_Parameter
 func (*CreateOperationRequest_ResumeNamespace) isCreateOperationRequest_Parameters() {}
 
 func (*CreateOperationRequest_RestoreNamespace) isCreateOperationRequest_Parameters() {}
+
+func (*CreateOperationRequest_RepeatChanges) isCreateOperationRequest_Parameters() {}
 
 // The receipt.
 type CreateOperationResponse struct {
@@ -1406,7 +1423,7 @@ var File_sealane_v1_control_calls_proto protoreflect.FileDescriptor
 const file_sealane_v1_control_calls_proto_rawDesc = "" +
 	"\n" +
 	"\x1esealane/v1/control_calls.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18sealane/v1/content.proto\x1a\x1asealane/v1/operation.proto\x1a\x1csealane/v1/query_calls.proto\x1a\x17sealane/v1/states.proto\x1a\x16sealane/v1/words.proto\"\xa5\x13\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18sealane/v1/content.proto\x1a\x1asealane/v1/operation.proto\x1a\x1csealane/v1/query_calls.proto\x1a\x17sealane/v1/states.proto\x1a\x17sealane/v1/undone.proto\x1a\x16sealane/v1/words.proto\"\xe9\x13\n" +
 	"\x16CreateOperationRequest\x12!\n" +
 	"\foperation_id\x18\x01 \x01(\tR\voperationId\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x1a\n" +
@@ -1456,7 +1473,8 @@ const file_sealane_v1_control_calls_proto_rawDesc = "" +
 	"\rpause_cluster\x18/ \x01(\v2\x18.sealane.v1.PauseClusterH\x00R\fpauseCluster\x12E\n" +
 	"\x0fpause_namespace\x180 \x01(\v2\x1a.sealane.v1.PauseNamespaceH\x00R\x0epauseNamespace\x12H\n" +
 	"\x10resume_namespace\x181 \x01(\v2\x1b.sealane.v1.ResumeNamespaceH\x00R\x0fresumeNamespace\x12K\n" +
-	"\x11restore_namespace\x18F \x01(\v2\x1c.sealane.v1.RestoreNamespaceH\x00R\x10restoreNamespaceB\f\n" +
+	"\x11restore_namespace\x18F \x01(\v2\x1c.sealane.v1.RestoreNamespaceH\x00R\x10restoreNamespace\x12B\n" +
+	"\x0erepeat_changes\x18G \x01(\v2\x19.sealane.v1.RepeatChangesH\x00R\rrepeatChangesB\f\n" +
 	"\n" +
 	"parametersJ\x04\b#\x10$R\x06backup\"N\n" +
 	"\x17CreateOperationResponse\x123\n" +
@@ -1574,16 +1592,17 @@ var file_sealane_v1_control_calls_proto_goTypes = []any{
 	(*PauseNamespace)(nil),          // 45: sealane.v1.PauseNamespace
 	(*ResumeNamespace)(nil),         // 46: sealane.v1.ResumeNamespace
 	(*RestoreNamespace)(nil),        // 47: sealane.v1.RestoreNamespace
-	(*Operation)(nil),               // 48: sealane.v1.Operation
-	(OperationState_Value)(0),       // 49: sealane.v1.OperationState.Value
-	(IntendedAction_Value)(0),       // 50: sealane.v1.IntendedAction.Value
-	(Consistency_Value)(0),          // 51: sealane.v1.Consistency.Value
-	(*durationpb.Duration)(nil),     // 52: google.protobuf.Duration
-	(GenerationState_Value)(0),      // 53: sealane.v1.GenerationState.Value
-	(*timestamppb.Timestamp)(nil),   // 54: google.protobuf.Timestamp
-	(*ReadMetadata)(nil),            // 55: sealane.v1.ReadMetadata
-	(PreflightQuestion_Value)(0),    // 56: sealane.v1.PreflightQuestion.Value
-	(PreflightVerdict_Value)(0),     // 57: sealane.v1.PreflightVerdict.Value
+	(*RepeatChanges)(nil),           // 48: sealane.v1.RepeatChanges
+	(*Operation)(nil),               // 49: sealane.v1.Operation
+	(OperationState_Value)(0),       // 50: sealane.v1.OperationState.Value
+	(IntendedAction_Value)(0),       // 51: sealane.v1.IntendedAction.Value
+	(Consistency_Value)(0),          // 52: sealane.v1.Consistency.Value
+	(*durationpb.Duration)(nil),     // 53: google.protobuf.Duration
+	(GenerationState_Value)(0),      // 54: sealane.v1.GenerationState.Value
+	(*timestamppb.Timestamp)(nil),   // 55: google.protobuf.Timestamp
+	(*ReadMetadata)(nil),            // 56: sealane.v1.ReadMetadata
+	(PreflightQuestion_Value)(0),    // 57: sealane.v1.PreflightQuestion.Value
+	(PreflightVerdict_Value)(0),     // 58: sealane.v1.PreflightVerdict.Value
 }
 var file_sealane_v1_control_calls_proto_depIdxs = []int32{
 	11, // 0: sealane.v1.CreateOperationRequest.replay:type_name -> sealane.v1.Replay
@@ -1623,25 +1642,26 @@ var file_sealane_v1_control_calls_proto_depIdxs = []int32{
 	45, // 34: sealane.v1.CreateOperationRequest.pause_namespace:type_name -> sealane.v1.PauseNamespace
 	46, // 35: sealane.v1.CreateOperationRequest.resume_namespace:type_name -> sealane.v1.ResumeNamespace
 	47, // 36: sealane.v1.CreateOperationRequest.restore_namespace:type_name -> sealane.v1.RestoreNamespace
-	48, // 37: sealane.v1.CreateOperationResponse.operation:type_name -> sealane.v1.Operation
-	48, // 38: sealane.v1.GetOperationResponse.operation:type_name -> sealane.v1.Operation
-	49, // 39: sealane.v1.ListOperationsRequest.state:type_name -> sealane.v1.OperationState.Value
-	48, // 40: sealane.v1.ListOperationsResponse.operations:type_name -> sealane.v1.Operation
-	48, // 41: sealane.v1.WatchOperationResponse.operation:type_name -> sealane.v1.Operation
-	50, // 42: sealane.v1.PreflightRequest.action:type_name -> sealane.v1.IntendedAction.Value
-	51, // 43: sealane.v1.PreflightRequest.consistency:type_name -> sealane.v1.Consistency.Value
-	52, // 44: sealane.v1.PreflightRequest.wait:type_name -> google.protobuf.Duration
-	10, // 45: sealane.v1.PreflightResponse.answers:type_name -> sealane.v1.PreflightAnswer
-	53, // 46: sealane.v1.PreflightResponse.state:type_name -> sealane.v1.GenerationState.Value
-	54, // 47: sealane.v1.PreflightResponse.deadline:type_name -> google.protobuf.Timestamp
-	55, // 48: sealane.v1.PreflightResponse.read:type_name -> sealane.v1.ReadMetadata
-	56, // 49: sealane.v1.PreflightAnswer.question:type_name -> sealane.v1.PreflightQuestion.Value
-	57, // 50: sealane.v1.PreflightAnswer.verdict:type_name -> sealane.v1.PreflightVerdict.Value
-	51, // [51:51] is the sub-list for method output_type
-	51, // [51:51] is the sub-list for method input_type
-	51, // [51:51] is the sub-list for extension type_name
-	51, // [51:51] is the sub-list for extension extendee
-	0,  // [0:51] is the sub-list for field type_name
+	48, // 37: sealane.v1.CreateOperationRequest.repeat_changes:type_name -> sealane.v1.RepeatChanges
+	49, // 38: sealane.v1.CreateOperationResponse.operation:type_name -> sealane.v1.Operation
+	49, // 39: sealane.v1.GetOperationResponse.operation:type_name -> sealane.v1.Operation
+	50, // 40: sealane.v1.ListOperationsRequest.state:type_name -> sealane.v1.OperationState.Value
+	49, // 41: sealane.v1.ListOperationsResponse.operations:type_name -> sealane.v1.Operation
+	49, // 42: sealane.v1.WatchOperationResponse.operation:type_name -> sealane.v1.Operation
+	51, // 43: sealane.v1.PreflightRequest.action:type_name -> sealane.v1.IntendedAction.Value
+	52, // 44: sealane.v1.PreflightRequest.consistency:type_name -> sealane.v1.Consistency.Value
+	53, // 45: sealane.v1.PreflightRequest.wait:type_name -> google.protobuf.Duration
+	10, // 46: sealane.v1.PreflightResponse.answers:type_name -> sealane.v1.PreflightAnswer
+	54, // 47: sealane.v1.PreflightResponse.state:type_name -> sealane.v1.GenerationState.Value
+	55, // 48: sealane.v1.PreflightResponse.deadline:type_name -> google.protobuf.Timestamp
+	56, // 49: sealane.v1.PreflightResponse.read:type_name -> sealane.v1.ReadMetadata
+	57, // 50: sealane.v1.PreflightAnswer.question:type_name -> sealane.v1.PreflightQuestion.Value
+	58, // 51: sealane.v1.PreflightAnswer.verdict:type_name -> sealane.v1.PreflightVerdict.Value
+	52, // [52:52] is the sub-list for method output_type
+	52, // [52:52] is the sub-list for method input_type
+	52, // [52:52] is the sub-list for extension type_name
+	52, // [52:52] is the sub-list for extension extendee
+	0,  // [0:52] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_control_calls_proto_init() }
@@ -1653,6 +1673,7 @@ func file_sealane_v1_control_calls_proto_init() {
 	file_sealane_v1_operation_proto_init()
 	file_sealane_v1_query_calls_proto_init()
 	file_sealane_v1_states_proto_init()
+	file_sealane_v1_undone_proto_init()
 	file_sealane_v1_words_proto_init()
 	file_sealane_v1_control_calls_proto_msgTypes[0].OneofWrappers = []any{
 		(*CreateOperationRequest_Replay)(nil),
@@ -1692,6 +1713,7 @@ func file_sealane_v1_control_calls_proto_init() {
 		(*CreateOperationRequest_PauseNamespace)(nil),
 		(*CreateOperationRequest_ResumeNamespace)(nil),
 		(*CreateOperationRequest_RestoreNamespace)(nil),
+		(*CreateOperationRequest_RepeatChanges)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

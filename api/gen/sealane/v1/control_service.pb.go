@@ -26,42 +26,47 @@ var File_sealane_v1_control_service_proto protoreflect.FileDescriptor
 const file_sealane_v1_control_service_proto_rawDesc = "" +
 	"\n" +
 	" sealane/v1/control_service.proto\x12\n" +
-	"sealane.v1\x1a\x1cgoogle/api/annotations.proto\x1a\x1esealane/v1/control_calls.proto2\xd5\x04\n" +
+	"sealane.v1\x1a\x1cgoogle/api/annotations.proto\x1a\x1esealane/v1/control_calls.proto\x1a\x17sealane/v1/undone.proto2\xdf\x05\n" +
 	"\x0eControlService\x12\x83\x01\n" +
 	"\x0fCreateOperation\x12\".sealane.v1.CreateOperationRequest\x1a#.sealane.v1.CreateOperationResponse\"'\x82\xd3\xe4\x93\x02\x1e:\x01*b\toperation\"\x0e/v1/operations\x90\x02\x02\x12|\n" +
 	"\fGetOperation\x12\x1f.sealane.v1.GetOperationRequest\x1a .sealane.v1.GetOperationResponse\")\x82\xd3\xe4\x93\x02 b\toperation\x12\x13/v1/operations/{id}\x90\x02\x02\x12r\n" +
-	"\x0eListOperations\x12!.sealane.v1.ListOperationsRequest\x1a\".sealane.v1.ListOperationsResponse\"\x19\x82\xd3\xe4\x93\x02\x10\x12\x0e/v1/operations\x90\x02\x02\x12Y\n" +
+	"\x0eListOperations\x12!.sealane.v1.ListOperationsRequest\x1a\".sealane.v1.ListOperationsResponse\"\x19\x82\xd3\xe4\x93\x02\x10\x12\x0e/v1/operations\x90\x02\x02\x12\x87\x01\n" +
+	"\x11ListUndoneChanges\x12$.sealane.v1.ListUndoneChangesRequest\x1a%.sealane.v1.ListUndoneChangesResponse\"%\x82\xd3\xe4\x93\x02\x1c\x12\x1a/v1/cluster/undone-changes\x90\x02\x02\x12Y\n" +
 	"\x0eWatchOperation\x12!.sealane.v1.WatchOperationRequest\x1a\".sealane.v1.WatchOperationResponse0\x01\x12p\n" +
 	"\tPreflight\x12\x1c.sealane.v1.PreflightRequest\x1a\x1d.sealane.v1.PreflightResponse\"&\x82\xd3\xe4\x93\x02\x1d\x12\x1b/v1/messages/{id}:preflight\x90\x02\x02B9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
 
 var file_sealane_v1_control_service_proto_goTypes = []any{
-	(*CreateOperationRequest)(nil),  // 0: sealane.v1.CreateOperationRequest
-	(*GetOperationRequest)(nil),     // 1: sealane.v1.GetOperationRequest
-	(*ListOperationsRequest)(nil),   // 2: sealane.v1.ListOperationsRequest
-	(*WatchOperationRequest)(nil),   // 3: sealane.v1.WatchOperationRequest
-	(*PreflightRequest)(nil),        // 4: sealane.v1.PreflightRequest
-	(*CreateOperationResponse)(nil), // 5: sealane.v1.CreateOperationResponse
-	(*GetOperationResponse)(nil),    // 6: sealane.v1.GetOperationResponse
-	(*ListOperationsResponse)(nil),  // 7: sealane.v1.ListOperationsResponse
-	(*WatchOperationResponse)(nil),  // 8: sealane.v1.WatchOperationResponse
-	(*PreflightResponse)(nil),       // 9: sealane.v1.PreflightResponse
+	(*CreateOperationRequest)(nil),    // 0: sealane.v1.CreateOperationRequest
+	(*GetOperationRequest)(nil),       // 1: sealane.v1.GetOperationRequest
+	(*ListOperationsRequest)(nil),     // 2: sealane.v1.ListOperationsRequest
+	(*ListUndoneChangesRequest)(nil),  // 3: sealane.v1.ListUndoneChangesRequest
+	(*WatchOperationRequest)(nil),     // 4: sealane.v1.WatchOperationRequest
+	(*PreflightRequest)(nil),          // 5: sealane.v1.PreflightRequest
+	(*CreateOperationResponse)(nil),   // 6: sealane.v1.CreateOperationResponse
+	(*GetOperationResponse)(nil),      // 7: sealane.v1.GetOperationResponse
+	(*ListOperationsResponse)(nil),    // 8: sealane.v1.ListOperationsResponse
+	(*ListUndoneChangesResponse)(nil), // 9: sealane.v1.ListUndoneChangesResponse
+	(*WatchOperationResponse)(nil),    // 10: sealane.v1.WatchOperationResponse
+	(*PreflightResponse)(nil),         // 11: sealane.v1.PreflightResponse
 }
 var file_sealane_v1_control_service_proto_depIdxs = []int32{
-	0, // 0: sealane.v1.ControlService.CreateOperation:input_type -> sealane.v1.CreateOperationRequest
-	1, // 1: sealane.v1.ControlService.GetOperation:input_type -> sealane.v1.GetOperationRequest
-	2, // 2: sealane.v1.ControlService.ListOperations:input_type -> sealane.v1.ListOperationsRequest
-	3, // 3: sealane.v1.ControlService.WatchOperation:input_type -> sealane.v1.WatchOperationRequest
-	4, // 4: sealane.v1.ControlService.Preflight:input_type -> sealane.v1.PreflightRequest
-	5, // 5: sealane.v1.ControlService.CreateOperation:output_type -> sealane.v1.CreateOperationResponse
-	6, // 6: sealane.v1.ControlService.GetOperation:output_type -> sealane.v1.GetOperationResponse
-	7, // 7: sealane.v1.ControlService.ListOperations:output_type -> sealane.v1.ListOperationsResponse
-	8, // 8: sealane.v1.ControlService.WatchOperation:output_type -> sealane.v1.WatchOperationResponse
-	9, // 9: sealane.v1.ControlService.Preflight:output_type -> sealane.v1.PreflightResponse
-	5, // [5:10] is the sub-list for method output_type
-	0, // [0:5] is the sub-list for method input_type
-	0, // [0:0] is the sub-list for extension type_name
-	0, // [0:0] is the sub-list for extension extendee
-	0, // [0:0] is the sub-list for field type_name
+	0,  // 0: sealane.v1.ControlService.CreateOperation:input_type -> sealane.v1.CreateOperationRequest
+	1,  // 1: sealane.v1.ControlService.GetOperation:input_type -> sealane.v1.GetOperationRequest
+	2,  // 2: sealane.v1.ControlService.ListOperations:input_type -> sealane.v1.ListOperationsRequest
+	3,  // 3: sealane.v1.ControlService.ListUndoneChanges:input_type -> sealane.v1.ListUndoneChangesRequest
+	4,  // 4: sealane.v1.ControlService.WatchOperation:input_type -> sealane.v1.WatchOperationRequest
+	5,  // 5: sealane.v1.ControlService.Preflight:input_type -> sealane.v1.PreflightRequest
+	6,  // 6: sealane.v1.ControlService.CreateOperation:output_type -> sealane.v1.CreateOperationResponse
+	7,  // 7: sealane.v1.ControlService.GetOperation:output_type -> sealane.v1.GetOperationResponse
+	8,  // 8: sealane.v1.ControlService.ListOperations:output_type -> sealane.v1.ListOperationsResponse
+	9,  // 9: sealane.v1.ControlService.ListUndoneChanges:output_type -> sealane.v1.ListUndoneChangesResponse
+	10, // 10: sealane.v1.ControlService.WatchOperation:output_type -> sealane.v1.WatchOperationResponse
+	11, // 11: sealane.v1.ControlService.Preflight:output_type -> sealane.v1.PreflightResponse
+	6,  // [6:12] is the sub-list for method output_type
+	0,  // [0:6] is the sub-list for method input_type
+	0,  // [0:0] is the sub-list for extension type_name
+	0,  // [0:0] is the sub-list for extension extendee
+	0,  // [0:0] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_control_service_proto_init() }
@@ -70,6 +75,7 @@ func file_sealane_v1_control_service_proto_init() {
 		return
 	}
 	file_sealane_v1_control_calls_proto_init()
+	file_sealane_v1_undone_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

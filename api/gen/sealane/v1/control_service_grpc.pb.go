@@ -19,11 +19,12 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	ControlService_CreateOperation_FullMethodName = "/sealane.v1.ControlService/CreateOperation"
-	ControlService_GetOperation_FullMethodName    = "/sealane.v1.ControlService/GetOperation"
-	ControlService_ListOperations_FullMethodName  = "/sealane.v1.ControlService/ListOperations"
-	ControlService_WatchOperation_FullMethodName  = "/sealane.v1.ControlService/WatchOperation"
-	ControlService_Preflight_FullMethodName       = "/sealane.v1.ControlService/Preflight"
+	ControlService_CreateOperation_FullMethodName   = "/sealane.v1.ControlService/CreateOperation"
+	ControlService_GetOperation_FullMethodName      = "/sealane.v1.ControlService/GetOperation"
+	ControlService_ListOperations_FullMethodName    = "/sealane.v1.ControlService/ListOperations"
+	ControlService_ListUndoneChanges_FullMethodName = "/sealane.v1.ControlService/ListUndoneChanges"
+	ControlService_WatchOperation_FullMethodName    = "/sealane.v1.ControlService/WatchOperation"
+	ControlService_Preflight_FullMethodName         = "/sealane.v1.ControlService/Preflight"
 )
 
 // ControlServiceClient is the client API for ControlService service.
@@ -41,6 +42,8 @@ type ControlServiceClient interface {
 	GetOperation(ctx context.Context, in *GetOperationRequest, opts ...grpc.CallOption) (*GetOperationResponse, error)
 	// Operations, newest first.
 	ListOperations(ctx context.Context, in *ListOperationsRequest, opts ...grpc.CallOption) (*ListOperationsResponse, error)
+	// The changes that a restore has undone. They are kept until 30 days after the resume. Role: cluster.
+	ListUndoneChanges(ctx context.Context, in *ListUndoneChangesRequest, opts ...grpc.CallOption) (*ListUndoneChangesResponse, error)
 	// An operation now and at each change, until it is done. Not available over REST.
 	WatchOperation(ctx context.Context, in *WatchOperationRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchOperationResponse], error)
 	// What would happen if the action were taken on the message now. Changes nothing. Role: reader.
@@ -79,6 +82,16 @@ func (c *controlServiceClient) ListOperations(ctx context.Context, in *ListOpera
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ListOperationsResponse)
 	err := c.cc.Invoke(ctx, ControlService_ListOperations_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *controlServiceClient) ListUndoneChanges(ctx context.Context, in *ListUndoneChangesRequest, opts ...grpc.CallOption) (*ListUndoneChangesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListUndoneChangesResponse)
+	err := c.cc.Invoke(ctx, ControlService_ListUndoneChanges_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -129,6 +142,8 @@ type ControlServiceServer interface {
 	GetOperation(context.Context, *GetOperationRequest) (*GetOperationResponse, error)
 	// Operations, newest first.
 	ListOperations(context.Context, *ListOperationsRequest) (*ListOperationsResponse, error)
+	// The changes that a restore has undone. They are kept until 30 days after the resume. Role: cluster.
+	ListUndoneChanges(context.Context, *ListUndoneChangesRequest) (*ListUndoneChangesResponse, error)
 	// An operation now and at each change, until it is done. Not available over REST.
 	WatchOperation(*WatchOperationRequest, grpc.ServerStreamingServer[WatchOperationResponse]) error
 	// What would happen if the action were taken on the message now. Changes nothing. Role: reader.
@@ -151,6 +166,9 @@ func (UnimplementedControlServiceServer) GetOperation(context.Context, *GetOpera
 }
 func (UnimplementedControlServiceServer) ListOperations(context.Context, *ListOperationsRequest) (*ListOperationsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListOperations not implemented")
+}
+func (UnimplementedControlServiceServer) ListUndoneChanges(context.Context, *ListUndoneChangesRequest) (*ListUndoneChangesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListUndoneChanges not implemented")
 }
 func (UnimplementedControlServiceServer) WatchOperation(*WatchOperationRequest, grpc.ServerStreamingServer[WatchOperationResponse]) error {
 	return status.Error(codes.Unimplemented, "method WatchOperation not implemented")
@@ -233,6 +251,24 @@ func _ControlService_ListOperations_Handler(srv interface{}, ctx context.Context
 	return interceptor(ctx, in, info, handler)
 }
 
+func _ControlService_ListUndoneChanges_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListUndoneChangesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ControlServiceServer).ListUndoneChanges(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ControlService_ListUndoneChanges_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ControlServiceServer).ListUndoneChanges(ctx, req.(*ListUndoneChangesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _ControlService_WatchOperation_Handler(srv interface{}, stream grpc.ServerStream) error {
 	m := new(WatchOperationRequest)
 	if err := stream.RecvMsg(m); err != nil {
@@ -280,6 +316,10 @@ var ControlService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ListOperations",
 			Handler:    _ControlService_ListOperations_Handler,
+		},
+		{
+			MethodName: "ListUndoneChanges",
+			Handler:    _ControlService_ListUndoneChanges_Handler,
 		},
 		{
 			MethodName: "Preflight",

@@ -68,7 +68,12 @@ type SubmitRequest struct {
 	// When the message was written, for a sender that may hold it for long. If a namespace of this name has been deleted
 	// for good since then, the submit is refused (NAMESPACE_DELETED), so that the name's next owner never gets it. One
 	// that was written between the deletion and the name's next use gets NAMESPACE_NOT_FOUND, with the metadata `deleted`.
-	CreatedAt     *timestamppb.Timestamp `protobuf:"bytes,15,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
+	CreatedAt *timestamppb.Timestamp `protobuf:"bytes,15,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
+	// For the outbox's relay: a restore may have lost this message, which had this ID. It is empty if the ID is not known.
+	// Only a restored cluster takes it, until 30 days after its resume. The message keeps the ID if it can, and is marked as
+	// a possible duplicate. ALREADY_TERMINAL says that it was erased, cancelled or deleted. After a refusal for this
+	// field, the value `released` submits the message under a new ID.
+	LostId        *string `protobuf:"bytes,16,opt,name=lost_id,json=lostId,proto3,oneof" json:"lost_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -206,6 +211,13 @@ func (x *SubmitRequest) GetCreatedAt() *timestamppb.Timestamp {
 		return x.CreatedAt
 	}
 	return nil
+}
+
+func (x *SubmitRequest) GetLostId() string {
+	if x != nil && x.LostId != nil {
+		return *x.LostId
+	}
+	return ""
 }
 
 // What was accepted.
@@ -1129,7 +1141,7 @@ var File_sealane_v1_delivery_calls_proto protoreflect.FileDescriptor
 const file_sealane_v1_delivery_calls_proto_rawDesc = "" +
 	"\n" +
 	"\x1fsealane/v1/delivery_calls.proto\x12\n" +
-	"sealane.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17google/rpc/status.proto\x1a\x18sealane/v1/content.proto\x1a\x17sealane/v1/states.proto\"\xbc\x06\n" +
+	"sealane.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17google/rpc/status.proto\x1a\x18sealane/v1/content.proto\x1a\x17sealane/v1/states.proto\"\xe6\x06\n" +
 	"\rSubmitRequest\x12 \n" +
 	"\vdestination\x18\x01 \x01(\tR\vdestination\x12\x18\n" +
 	"\apayload\x18\x02 \x01(\fR\apayload\x12!\n" +
@@ -1153,7 +1165,8 @@ const file_sealane_v1_delivery_calls_proto_rawDesc = "" +
 	"event_type\x18\r \x01(\tR\teventType\x12!\n" +
 	"\tnamespace\x18\x0e \x01(\tH\x00R\tnamespace\x88\x01\x01\x129\n" +
 	"\n" +
-	"created_at\x18\x0f \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x1a=\n" +
+	"created_at\x18\x0f \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12\x1c\n" +
+	"\alost_id\x18\x10 \x01(\tH\x01R\x06lostId\x88\x01\x01\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a:\n" +
@@ -1161,7 +1174,9 @@ const file_sealane_v1_delivery_calls_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\f\n" +
 	"\n" +
-	"_namespace\"\x85\x02\n" +
+	"_namespaceB\n" +
+	"\n" +
+	"\b_lost_id\"\x85\x02\n" +
 	"\x0eSubmitResponse\x12#\n" +
 	"\n" +
 	"message_id\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\tmessageId\x12\x1e\n" +

@@ -78,6 +78,7 @@ type Operation struct {
 	//	*Operation_PauseNamespace
 	//	*Operation_ResumeNamespace
 	//	*Operation_RestoreNamespace
+	//	*Operation_RepeatChanges
 	Parameters isOperation_Parameters `protobuf_oneof:"parameters"`
 	// Canonical hash of kind, scope, parameters and reason, 64 lower-case hexadecimal digits. Equal for equal operations.
 	CanonicalSha256 string `protobuf:"bytes,50,opt,name=canonical_sha256,json=canonicalSha256,proto3" json:"canonical_sha256,omitempty"`
@@ -518,6 +519,15 @@ func (x *Operation) GetRestoreNamespace() *RestoreNamespace {
 	return nil
 }
 
+func (x *Operation) GetRepeatChanges() *RepeatChanges {
+	if x != nil {
+		if x, ok := x.Parameters.(*Operation_RepeatChanges); ok {
+			return x.RepeatChanges
+		}
+	}
+	return nil
+}
+
 func (x *Operation) GetCanonicalSha256() string {
 	if x != nil {
 		return x.CanonicalSha256
@@ -805,6 +815,11 @@ type Operation_RestoreNamespace struct {
 	RestoreNamespace *RestoreNamespace `protobuf:"bytes,70,opt,name=restore_namespace,json=restoreNamespace,proto3,oneof"`
 }
 
+type Operation_RepeatChanges struct {
+	// Makes the changes again that a restore has undone.
+	RepeatChanges *RepeatChanges `protobuf:"bytes,71,opt,name=repeat_changes,json=repeatChanges,proto3,oneof"`
+}
+
 func (*Operation_Replay) isOperation_Parameters() {}
 
 func (*Operation_Resolve) isOperation_Parameters() {}
@@ -878,6 +893,8 @@ func (*Operation_PauseNamespace) isOperation_Parameters() {}
 func (*Operation_ResumeNamespace) isOperation_Parameters() {}
 
 func (*Operation_RestoreNamespace) isOperation_Parameters() {}
+
+func (*Operation_RepeatChanges) isOperation_Parameters() {}
 
 // How far the nodes are in removing erased bytes from their files. It follows the end of the operation.
 type FileErasure struct {
@@ -4519,7 +4536,7 @@ var File_sealane_v1_operation_proto protoreflect.FileDescriptor
 const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\n" +
 	"\x1asealane/v1/operation.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17google/rpc/status.proto\x1a\x18sealane/v1/content.proto\x1a\x17sealane/v1/states.proto\"\xbe\x19\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17google/rpc/status.proto\x1a\x18sealane/v1/content.proto\x1a\x17sealane/v1/states.proto\x1a\x17sealane/v1/undone.proto\"\x82\x1a\n" +
 	"\tOperation\x12'\n" +
 	"\foperation_id\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\voperationId\x12\x1c\n" +
 	"\x06reason\x18\x02 \x01(\tB\x04\x98\xa7&\tR\x06reason\x12\x1a\n" +
@@ -4571,7 +4588,8 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\rpause_cluster\x18/ \x01(\v2\x18.sealane.v1.PauseClusterH\x00R\fpauseCluster\x12E\n" +
 	"\x0fpause_namespace\x180 \x01(\v2\x1a.sealane.v1.PauseNamespaceH\x00R\x0epauseNamespace\x12H\n" +
 	"\x10resume_namespace\x181 \x01(\v2\x1b.sealane.v1.ResumeNamespaceH\x00R\x0fresumeNamespace\x12K\n" +
-	"\x11restore_namespace\x18F \x01(\v2\x1c.sealane.v1.RestoreNamespaceH\x00R\x10restoreNamespace\x12/\n" +
+	"\x11restore_namespace\x18F \x01(\v2\x1c.sealane.v1.RestoreNamespaceH\x00R\x10restoreNamespace\x12B\n" +
+	"\x0erepeat_changes\x18G \x01(\v2\x19.sealane.v1.RepeatChangesH\x00R\rrepeatChanges\x12/\n" +
 	"\x10canonical_sha256\x182 \x01(\tB\x04\x98\xa7&\tR\x0fcanonicalSha256\x12?\n" +
 	"\rregistered_at\x183 \x01(\v2\x1a.google.protobuf.TimestampR\fregisteredAt\x125\n" +
 	"\x13registered_position\x184 \x01(\tB\x04\x98\xa7&\x01R\x12registeredPosition\x129\n" +
@@ -4948,13 +4966,14 @@ var file_sealane_v1_operation_proto_goTypes = []any{
 	(*DeleteNamespace)(nil),       // 48: sealane.v1.DeleteNamespace
 	(*ApplyEndpointDefaults)(nil), // 49: sealane.v1.ApplyEndpointDefaults
 	(OperationState_Value)(0),     // 50: sealane.v1.OperationState.Value
-	(*timestamppb.Timestamp)(nil), // 51: google.protobuf.Timestamp
-	(*status.Status)(nil),         // 52: google.rpc.Status
-	(TargetState_Value)(0),        // 53: sealane.v1.TargetState.Value
-	(GenerationState_Value)(0),    // 54: sealane.v1.GenerationState.Value
-	(TerminalReason_Value)(0),     // 55: sealane.v1.TerminalReason.Value
-	(ResolveVerdict_Value)(0),     // 56: sealane.v1.ResolveVerdict.Value
-	(*durationpb.Duration)(nil),   // 57: google.protobuf.Duration
+	(*RepeatChanges)(nil),         // 51: sealane.v1.RepeatChanges
+	(*timestamppb.Timestamp)(nil), // 52: google.protobuf.Timestamp
+	(*status.Status)(nil),         // 53: google.rpc.Status
+	(TargetState_Value)(0),        // 54: sealane.v1.TargetState.Value
+	(GenerationState_Value)(0),    // 55: sealane.v1.GenerationState.Value
+	(TerminalReason_Value)(0),     // 56: sealane.v1.TerminalReason.Value
+	(ResolveVerdict_Value)(0),     // 57: sealane.v1.ResolveVerdict.Value
+	(*durationpb.Duration)(nil),   // 58: google.protobuf.Duration
 }
 var file_sealane_v1_operation_proto_depIdxs = []int32{
 	50, // 0: sealane.v1.Operation.state:type_name -> sealane.v1.OperationState.Value
@@ -4995,49 +5014,50 @@ var file_sealane_v1_operation_proto_depIdxs = []int32{
 	30, // 35: sealane.v1.Operation.pause_namespace:type_name -> sealane.v1.PauseNamespace
 	31, // 36: sealane.v1.Operation.resume_namespace:type_name -> sealane.v1.ResumeNamespace
 	32, // 37: sealane.v1.Operation.restore_namespace:type_name -> sealane.v1.RestoreNamespace
-	51, // 38: sealane.v1.Operation.registered_at:type_name -> google.protobuf.Timestamp
-	51, // 39: sealane.v1.Operation.updated_at:type_name -> google.protobuf.Timestamp
-	51, // 40: sealane.v1.Operation.completed_at:type_name -> google.protobuf.Timestamp
-	2,  // 41: sealane.v1.Operation.targets:type_name -> sealane.v1.OperationTarget
-	6,  // 42: sealane.v1.Operation.progress:type_name -> sealane.v1.OperationProgress
-	52, // 43: sealane.v1.Operation.error:type_name -> google.rpc.Status
-	1,  // 44: sealane.v1.Operation.file_erasure:type_name -> sealane.v1.FileErasure
-	44, // 45: sealane.v1.Operation.erasure:type_name -> sealane.v1.ErasureResult
-	51, // 46: sealane.v1.FileErasure.deadline:type_name -> google.protobuf.Timestamp
-	53, // 47: sealane.v1.OperationTarget.state:type_name -> sealane.v1.TargetState.Value
-	6,  // 48: sealane.v1.OperationTarget.progress:type_name -> sealane.v1.OperationProgress
-	52, // 49: sealane.v1.OperationTarget.error:type_name -> google.rpc.Status
-	5,  // 50: sealane.v1.OperationTarget.digests:type_name -> sealane.v1.ReplicaDigest
-	3,  // 51: sealane.v1.OperationTarget.matched_reasons:type_name -> sealane.v1.OperationCount
-	3,  // 52: sealane.v1.OperationTarget.refusals:type_name -> sealane.v1.OperationCount
-	4,  // 53: sealane.v1.OperationTarget.sample:type_name -> sealane.v1.OperationSample
-	54, // 54: sealane.v1.OperationSample.state:type_name -> sealane.v1.GenerationState.Value
-	46, // 55: sealane.v1.OperationProgress.recover:type_name -> sealane.v1.RecoverResult
-	40, // 56: sealane.v1.OperationProgress.moves:type_name -> sealane.v1.CursorMove
-	55, // 57: sealane.v1.DeadLetterFilter.reason:type_name -> sealane.v1.TerminalReason.Value
-	51, // 58: sealane.v1.DeadLetterFilter.failed_after:type_name -> google.protobuf.Timestamp
-	51, // 59: sealane.v1.DeadLetterFilter.failed_before:type_name -> google.protobuf.Timestamp
-	54, // 60: sealane.v1.DeadLetterFilter.state:type_name -> sealane.v1.GenerationState.Value
-	7,  // 61: sealane.v1.Replay.filter:type_name -> sealane.v1.DeadLetterFilter
-	51, // 62: sealane.v1.UncertainFilter.since_after:type_name -> google.protobuf.Timestamp
-	51, // 63: sealane.v1.UncertainFilter.since_before:type_name -> google.protobuf.Timestamp
-	56, // 64: sealane.v1.Resolve.verdict:type_name -> sealane.v1.ResolveVerdict.Value
-	9,  // 65: sealane.v1.Resolve.filter:type_name -> sealane.v1.UncertainFilter
-	7,  // 66: sealane.v1.Purge.filter:type_name -> sealane.v1.DeadLetterFilter
-	51, // 67: sealane.v1.CancelMessages.accepted_after:type_name -> google.protobuf.Timestamp
-	51, // 68: sealane.v1.CancelMessages.accepted_before:type_name -> google.protobuf.Timestamp
-	51, // 69: sealane.v1.CancelMessages.deliver_after:type_name -> google.protobuf.Timestamp
-	7,  // 70: sealane.v1.AbandonExport.filter:type_name -> sealane.v1.DeadLetterFilter
-	51, // 71: sealane.v1.Recover.since:type_name -> google.protobuf.Timestamp
-	51, // 72: sealane.v1.Recover.until:type_name -> google.protobuf.Timestamp
-	47, // 73: sealane.v1.RecoverResult.left_out:type_name -> sealane.v1.RecoverLeftOut
-	51, // 74: sealane.v1.RecoverResult.kept_since:type_name -> google.protobuf.Timestamp
-	57, // 75: sealane.v1.DeleteNamespace.grace:type_name -> google.protobuf.Duration
-	76, // [76:76] is the sub-list for method output_type
-	76, // [76:76] is the sub-list for method input_type
-	76, // [76:76] is the sub-list for extension type_name
-	76, // [76:76] is the sub-list for extension extendee
-	0,  // [0:76] is the sub-list for field type_name
+	51, // 38: sealane.v1.Operation.repeat_changes:type_name -> sealane.v1.RepeatChanges
+	52, // 39: sealane.v1.Operation.registered_at:type_name -> google.protobuf.Timestamp
+	52, // 40: sealane.v1.Operation.updated_at:type_name -> google.protobuf.Timestamp
+	52, // 41: sealane.v1.Operation.completed_at:type_name -> google.protobuf.Timestamp
+	2,  // 42: sealane.v1.Operation.targets:type_name -> sealane.v1.OperationTarget
+	6,  // 43: sealane.v1.Operation.progress:type_name -> sealane.v1.OperationProgress
+	53, // 44: sealane.v1.Operation.error:type_name -> google.rpc.Status
+	1,  // 45: sealane.v1.Operation.file_erasure:type_name -> sealane.v1.FileErasure
+	44, // 46: sealane.v1.Operation.erasure:type_name -> sealane.v1.ErasureResult
+	52, // 47: sealane.v1.FileErasure.deadline:type_name -> google.protobuf.Timestamp
+	54, // 48: sealane.v1.OperationTarget.state:type_name -> sealane.v1.TargetState.Value
+	6,  // 49: sealane.v1.OperationTarget.progress:type_name -> sealane.v1.OperationProgress
+	53, // 50: sealane.v1.OperationTarget.error:type_name -> google.rpc.Status
+	5,  // 51: sealane.v1.OperationTarget.digests:type_name -> sealane.v1.ReplicaDigest
+	3,  // 52: sealane.v1.OperationTarget.matched_reasons:type_name -> sealane.v1.OperationCount
+	3,  // 53: sealane.v1.OperationTarget.refusals:type_name -> sealane.v1.OperationCount
+	4,  // 54: sealane.v1.OperationTarget.sample:type_name -> sealane.v1.OperationSample
+	55, // 55: sealane.v1.OperationSample.state:type_name -> sealane.v1.GenerationState.Value
+	46, // 56: sealane.v1.OperationProgress.recover:type_name -> sealane.v1.RecoverResult
+	40, // 57: sealane.v1.OperationProgress.moves:type_name -> sealane.v1.CursorMove
+	56, // 58: sealane.v1.DeadLetterFilter.reason:type_name -> sealane.v1.TerminalReason.Value
+	52, // 59: sealane.v1.DeadLetterFilter.failed_after:type_name -> google.protobuf.Timestamp
+	52, // 60: sealane.v1.DeadLetterFilter.failed_before:type_name -> google.protobuf.Timestamp
+	55, // 61: sealane.v1.DeadLetterFilter.state:type_name -> sealane.v1.GenerationState.Value
+	7,  // 62: sealane.v1.Replay.filter:type_name -> sealane.v1.DeadLetterFilter
+	52, // 63: sealane.v1.UncertainFilter.since_after:type_name -> google.protobuf.Timestamp
+	52, // 64: sealane.v1.UncertainFilter.since_before:type_name -> google.protobuf.Timestamp
+	57, // 65: sealane.v1.Resolve.verdict:type_name -> sealane.v1.ResolveVerdict.Value
+	9,  // 66: sealane.v1.Resolve.filter:type_name -> sealane.v1.UncertainFilter
+	7,  // 67: sealane.v1.Purge.filter:type_name -> sealane.v1.DeadLetterFilter
+	52, // 68: sealane.v1.CancelMessages.accepted_after:type_name -> google.protobuf.Timestamp
+	52, // 69: sealane.v1.CancelMessages.accepted_before:type_name -> google.protobuf.Timestamp
+	52, // 70: sealane.v1.CancelMessages.deliver_after:type_name -> google.protobuf.Timestamp
+	7,  // 71: sealane.v1.AbandonExport.filter:type_name -> sealane.v1.DeadLetterFilter
+	52, // 72: sealane.v1.Recover.since:type_name -> google.protobuf.Timestamp
+	52, // 73: sealane.v1.Recover.until:type_name -> google.protobuf.Timestamp
+	47, // 74: sealane.v1.RecoverResult.left_out:type_name -> sealane.v1.RecoverLeftOut
+	52, // 75: sealane.v1.RecoverResult.kept_since:type_name -> google.protobuf.Timestamp
+	58, // 76: sealane.v1.DeleteNamespace.grace:type_name -> google.protobuf.Duration
+	77, // [77:77] is the sub-list for method output_type
+	77, // [77:77] is the sub-list for method input_type
+	77, // [77:77] is the sub-list for extension type_name
+	77, // [77:77] is the sub-list for extension extendee
+	0,  // [0:77] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_operation_proto_init() }
@@ -5047,6 +5067,7 @@ func file_sealane_v1_operation_proto_init() {
 	}
 	file_sealane_v1_content_proto_init()
 	file_sealane_v1_states_proto_init()
+	file_sealane_v1_undone_proto_init()
 	file_sealane_v1_operation_proto_msgTypes[0].OneofWrappers = []any{
 		(*Operation_Replay)(nil),
 		(*Operation_Resolve)(nil),
@@ -5085,6 +5106,7 @@ func file_sealane_v1_operation_proto_init() {
 		(*Operation_PauseNamespace)(nil),
 		(*Operation_ResumeNamespace)(nil),
 		(*Operation_RestoreNamespace)(nil),
+		(*Operation_RepeatChanges)(nil),
 	}
 	file_sealane_v1_operation_proto_msgTypes[14].OneofWrappers = []any{}
 	file_sealane_v1_operation_proto_msgTypes[15].OneofWrappers = []any{}

@@ -10,6 +10,7 @@ import (
 	status "google.golang.org/genproto/googleapis/rpc/status"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	durationpb "google.golang.org/protobuf/types/known/durationpb"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
@@ -230,7 +231,11 @@ type CheckOutboxResponse struct {
 	// One for each target, in their order.
 	Rooms []*OutboxRoom `protobuf:"bytes,6,rep,name=rooms,proto3" json:"rooms,omitempty"`
 	// At least one of the receipts is from this cluster or one that it descends from, and none is from another.
-	Recognized    bool `protobuf:"varint,7,opt,name=recognized,proto3" json:"recognized,omitempty"`
+	Recognized bool `protobuf:"varint,7,opt,name=recognized,proto3" json:"recognized,omitempty"`
+	// How long ago the point was that it was restored to. Set while it takes the rows that the restore has lost.
+	RestoredPointAge *durationpb.Duration `protobuf:"bytes,8,opt,name=restored_point_age,json=restoredPointAge,proto3" json:"restored_point_age,omitempty"`
+	// How long ago it was resumed. Set with restored_point_age, from the resume on.
+	ResumeAge     *durationpb.Duration `protobuf:"bytes,9,opt,name=resume_age,json=resumeAge,proto3" json:"resume_age,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -314,6 +319,20 @@ func (x *CheckOutboxResponse) GetRecognized() bool {
 	return false
 }
 
+func (x *CheckOutboxResponse) GetRestoredPointAge() *durationpb.Duration {
+	if x != nil {
+		return x.RestoredPointAge
+	}
+	return nil
+}
+
+func (x *CheckOutboxResponse) GetResumeAge() *durationpb.Duration {
+	if x != nil {
+		return x.ResumeAge
+	}
+	return nil
+}
+
 // What a target would accept now. Nothing is reserved.
 type OutboxRoom struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -374,7 +393,7 @@ var File_sealane_v1_outbox_calls_proto protoreflect.FileDescriptor
 const file_sealane_v1_outbox_calls_proto_rawDesc = "" +
 	"\n" +
 	"\x1dsealane/v1/outbox_calls.proto\x12\n" +
-	"sealane.v1\x1a\x17google/rpc/status.proto\x1a\x18sealane/v1/content.proto\"\x7f\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x17google/rpc/status.proto\x1a\x18sealane/v1/content.proto\"\x7f\n" +
 	"\x12CheckOutboxRequest\x122\n" +
 	"\atargets\x18\x01 \x03(\v2\x18.sealane.v1.OutboxTargetR\atargets\x125\n" +
 	"\breceipts\x18\x02 \x03(\v2\x19.sealane.v1.OutboxReceiptR\breceipts\"\x8f\x01\n" +
@@ -388,7 +407,7 @@ const file_sealane_v1_outbox_calls_proto_rawDesc = "" +
 	"\rOutboxReceipt\x120\n" +
 	"\x06target\x18\x01 \x01(\v2\x18.sealane.v1.OutboxTargetR\x06target\x12'\n" +
 	"\x0fidempotency_key\x18\x02 \x01(\tR\x0eidempotencyKey\x12!\n" +
-	"\fpublished_id\x18\x03 \x01(\tR\vpublishedId\"\x8b\x02\n" +
+	"\fpublished_id\x18\x03 \x01(\tR\vpublishedId\"\x8e\x03\n" +
 	"\x13CheckOutboxResponse\x12#\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\tclusterId\x12#\n" +
@@ -400,7 +419,10 @@ const file_sealane_v1_outbox_calls_proto_rawDesc = "" +
 	"\x05rooms\x18\x06 \x03(\v2\x16.sealane.v1.OutboxRoomR\x05rooms\x12\x1e\n" +
 	"\n" +
 	"recognized\x18\a \x01(\bR\n" +
-	"recognized\"X\n" +
+	"recognized\x12G\n" +
+	"\x12restored_point_age\x18\b \x01(\v2\x19.google.protobuf.DurationR\x10restoredPointAge\x128\n" +
+	"\n" +
+	"resume_age\x18\t \x01(\v2\x19.google.protobuf.DurationR\tresumeAge\"X\n" +
 	"\n" +
 	"OutboxRoom\x12\x1a\n" +
 	"\bmessages\x18\x01 \x01(\rR\bmessages\x12.\n" +
@@ -425,19 +447,22 @@ var file_sealane_v1_outbox_calls_proto_goTypes = []any{
 	(*OutboxReceipt)(nil),       // 2: sealane.v1.OutboxReceipt
 	(*CheckOutboxResponse)(nil), // 3: sealane.v1.CheckOutboxResponse
 	(*OutboxRoom)(nil),          // 4: sealane.v1.OutboxRoom
-	(*status.Status)(nil),       // 5: google.rpc.Status
+	(*durationpb.Duration)(nil), // 5: google.protobuf.Duration
+	(*status.Status)(nil),       // 6: google.rpc.Status
 }
 var file_sealane_v1_outbox_calls_proto_depIdxs = []int32{
 	1, // 0: sealane.v1.CheckOutboxRequest.targets:type_name -> sealane.v1.OutboxTarget
 	2, // 1: sealane.v1.CheckOutboxRequest.receipts:type_name -> sealane.v1.OutboxReceipt
 	1, // 2: sealane.v1.OutboxReceipt.target:type_name -> sealane.v1.OutboxTarget
 	4, // 3: sealane.v1.CheckOutboxResponse.rooms:type_name -> sealane.v1.OutboxRoom
-	5, // 4: sealane.v1.OutboxRoom.error:type_name -> google.rpc.Status
-	5, // [5:5] is the sub-list for method output_type
-	5, // [5:5] is the sub-list for method input_type
-	5, // [5:5] is the sub-list for extension type_name
-	5, // [5:5] is the sub-list for extension extendee
-	0, // [0:5] is the sub-list for field type_name
+	5, // 4: sealane.v1.CheckOutboxResponse.restored_point_age:type_name -> google.protobuf.Duration
+	5, // 5: sealane.v1.CheckOutboxResponse.resume_age:type_name -> google.protobuf.Duration
+	6, // 6: sealane.v1.OutboxRoom.error:type_name -> google.rpc.Status
+	7, // [7:7] is the sub-list for method output_type
+	7, // [7:7] is the sub-list for method input_type
+	7, // [7:7] is the sub-list for extension type_name
+	7, // [7:7] is the sub-list for extension extendee
+	0, // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_outbox_calls_proto_init() }

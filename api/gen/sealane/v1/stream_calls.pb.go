@@ -528,7 +528,9 @@ type PublishRequest struct {
 	ExpireAt *timestamppb.Timestamp `protobuf:"bytes,15,opt,name=expire_at,json=expireAt,proto3" json:"expire_at,omitempty"`
 	// The payload of each newer version of event_type, by its type in the platform's catalog. The limit on a payload holds
 	// for each, and the hard limit for their sum. Every subscription gets one of them, or `payload`.
-	Versions      map[string][]byte `protobuf:"bytes,16,rep,name=versions,proto3" json:"versions,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Versions map[string][]byte `protobuf:"bytes,16,rep,name=versions,proto3" json:"versions,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// The ID of an event that a restore may have lost, as in a SubmitRequest.
+	LostId        *string `protobuf:"bytes,17,opt,name=lost_id,json=lostId,proto3,oneof" json:"lost_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -673,6 +675,13 @@ func (x *PublishRequest) GetVersions() map[string][]byte {
 		return x.Versions
 	}
 	return nil
+}
+
+func (x *PublishRequest) GetLostId() string {
+	if x != nil && x.LostId != nil {
+		return *x.LostId
+	}
+	return ""
 }
 
 // An accepted entry.
@@ -1625,7 +1634,7 @@ const file_sealane_v1_stream_calls_proto_rawDesc = "" +
 	"page_token\x18\x02 \x01(\tR\tpageToken\"q\n" +
 	"\x13ListStreamsResponse\x12,\n" +
 	"\astreams\x18\x01 \x03(\v2\x12.sealane.v1.StreamR\astreams\x12,\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\rnextPageToken\"\xde\x06\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\rnextPageToken\"\x88\a\n" +
 	"\x0ePublishRequest\x12\x16\n" +
 	"\x06stream\x18\x01 \x01(\tR\x06stream\x12\x18\n" +
 	"\apayload\x18\x02 \x01(\fR\apayload\x12!\n" +
@@ -1650,7 +1659,8 @@ const file_sealane_v1_stream_calls_proto_rawDesc = "" +
 	"\n" +
 	"deliver_at\x18\x0e \x01(\v2\x1a.google.protobuf.TimestampR\tdeliverAt\x127\n" +
 	"\texpire_at\x18\x0f \x01(\v2\x1a.google.protobuf.TimestampR\bexpireAt\x12D\n" +
-	"\bversions\x18\x10 \x03(\v2(.sealane.v1.PublishRequest.VersionsEntryR\bversions\x1a=\n" +
+	"\bversions\x18\x10 \x03(\v2(.sealane.v1.PublishRequest.VersionsEntryR\bversions\x12\x1c\n" +
+	"\alost_id\x18\x11 \x01(\tH\x01R\x06lostId\x88\x01\x01\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a;\n" +
@@ -1658,7 +1668,9 @@ const file_sealane_v1_stream_calls_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01B\f\n" +
 	"\n" +
-	"_namespace\"\xe0\x01\n" +
+	"_namespaceB\n" +
+	"\n" +
+	"\b_lost_id\"\xe0\x01\n" +
 	"\x0fPublishResponse\x12\x1f\n" +
 	"\bentry_id\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\aentryId\x12 \n" +
 	"\bposition\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\bposition\x12\"\n" +

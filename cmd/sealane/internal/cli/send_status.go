@@ -36,7 +36,7 @@ func StopText(s *sealanev1.Stop) string {
 
 // WhyNotSending returns a table's cell with all stops, or else what the lane is doing.
 func WhyNotSending(s *sealanev1.SendStatus, l *sealanev1.Lane) string {
-	if s.GetState() == sealanev1.SendState_DELETED {
+	if s.GetState() == sealanev1.SendState_DELETED && len(s.GetStops()) == 0 {
 		return "the destination was deleted"
 	}
 	var texts []string

@@ -143,7 +143,9 @@ func writePayload(a *cli.App, path string, m *sealanev1.Message) error {
 	if m.GetPayloadHidden() {
 		return errors.New("the payload is hidden, because the caller has hide_payloads")
 	}
-	if at := m.GetErasedAt(); at != nil {
+	if at := m.GetErasedAt(); at != nil && m.GetEntryId() == "" {
+		return fmt.Errorf("the payload was erased (%s)", cli.Time(at))
+	} else if at != nil {
 		return fmt.Errorf("the payload was erased with entry %s of %s (%s)", m.GetEntryId(),
 			m.GetStream(), cli.Time(at))
 	}

@@ -10,8 +10,9 @@ import (
 	"github.com/sealane/sealane/internal/outboxrelay"
 )
 
-const outboxMoveHelp = `Gives the table to the cluster that this command connects to, which then publishes all rows that wait. The relays of
-every other cluster stop taking rows. It needs the role submitter, and the right to update the table.`
+const outboxMoveHelp = `Gives the table to the cluster that this command connects to, which then publishes
+all rows that wait. The relays of every other cluster stop taking rows. It needs the role submitter,
+and the right to update the table.`
 
 func outboxMoveCommand(a *cli.App) *cobra.Command {
 	var yes bool

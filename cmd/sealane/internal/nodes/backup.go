@@ -179,8 +179,8 @@ next: start this node, and add the others
   if you used sealane init:  start it as usual, and add the others with sealane cluster invite
   otherwise:                 sealane serve --data-dir %s --node-id %s …, and start the others with --join PEER-ADDRESS
                              each needs the old cluster's key in --cluster-key, to read the stored secrets
-then: sealane cluster resume --reason TEXT; nothing is sent before
-`, dir, node)
+%sthen: sealane cluster resume --reason TEXT; nothing is sent before
+`, dir, node, repeatStep(r.Later))
 			return nil
 		},
 	}
@@ -205,7 +205,6 @@ func printRestored(a *cli.App, r *backup.Restored) {
 	}
 	fmt.Fprintf(a.Out, `  attempts that were in flight, and are now UNKNOWN: %d
   deliveries that may have been made since, because they had not ended or could be replayed: %d
-  a stream with retention_max_age loses what is too old at the resume, even if unread; raise the limit before
 `, r.Settled, r.Duplicates)
 	if r.Mended > 0 {
 		fmt.Fprintf(a.Out, "  %d entries that reached their streams during the backup were added from their messages\n",

@@ -101,16 +101,28 @@ func printLater(a *cli.App, later *backup.Later) {
 	if later == nil {
 		return
 	}
-	const heading = "\nthe restore undoes %s; repeat what must stay, in this order, before the resume\n"
-	fmt.Fprintf(a.Out, heading, later.Summary())
 	if len(later.Changes) > 0 {
-		t := cli.NewTable("TIME", "UNDONE", "NAMESPACE", "OF")
+		fmt.Fprintf(a.Out, "\nthe restore undoes %s\n", later.Summary())
+		t := cli.NewTable("NUMBER", "TIME", "UNDONE", "NAMESPACE", "OF")
 		for _, c := range later.Changes {
-			t.Add(c.At.UTC().Format(time.RFC3339), c.Kind, cli.Printable(cmp.Or(c.Namespace, "-")), cli.Printable(c.Of))
+			t.Add(cli.Number(c.Number), c.At.Format(time.RFC3339), c.Kind, cli.Printable(cmp.Or(c.Namespace, "-")),
+				cli.Printable(c.Of))
 		}
 		t.Print(a.Out)
+		fmt.Fprintln(a.Out, "once the node runs, `sealane cluster changes` lists all of them")
+		if later.Automatic {
+			fmt.Fprintln(a.Out, "the cluster makes them again by itself")
+		}
 	}
 	for _, text := range later.Unknown {
 		fmt.Fprintln(a.Out, "unknown:", cli.Printable(text))
 	}
+}
+
+// repeatStep returns the line of a restore's next steps that is about the undone changes, or "".
+func repeatStep(later *backup.Later) string {
+	if later == nil || len(later.Changes) == 0 || later.Automatic {
+		return ""
+	}
+	return "then: sealane cluster repeat-changes --reason TEXT, with --leave-out and the numbers of the mistake\n"
 }

@@ -26,7 +26,7 @@ func clusterCommand(a *cli.App) *cobra.Command {
 		clusterAdd(a), clusterRemove(a), lockout.Command(a), clusterDrain(a), clusterActivate(a),
 		clusterMove(a), clusterTransfer(a), clusterAddShards(a), clusterSetReplicas(a),
 		clusterSnapshot(a), clusterVerify(a), clusterRepair(a), clusterPause(a), clusterResume(a), clusterUpgrade(a),
-		clusterResetClock(a), clusterRotateKeys(a),
+		clusterResetClock(a), clusterRotateKeys(a), clusterChanges(a), clusterRepeatChanges(a),
 	}
 	a.ConnectionFlags(commands...)
 	c := cli.Group("cluster", "Manage nodes, shards and replicas", append(commands, clusterRecoverAccess(a))...)
@@ -195,8 +195,8 @@ func clusterPause(a *cli.App) *cobra.Command {
 const resumeHelp = `Lifts one pause of the cluster, and says if another remains. The pause of a restore is lifted
 first, then that of "cluster pause". Destinations and namespaces that were paused by themselves stay paused.
 
-A cluster that was restored from a backup does not send, expire or remove messages until you run this command. Check
-its pending messages first: the old cluster may have delivered them since the backup, and may still be running.`
+A cluster that was restored from a backup does not send, expire or remove messages until you run this command. Stop the
+old cluster first, and repeat the changes that the restore has undone, with "cluster repeat-changes".`
 
 func clusterResume(a *cli.App) *cobra.Command {
 	var p sealanev1.ResumeCluster

@@ -33,6 +33,7 @@ var wordings = map[string]wording{
 	"delete_namespace": {"record", "removed"},
 	"recover":          {"message", "queued for delivery"},
 
+	"repeat_changes":          {"change", "repeated"},
 	"apply_endpoint_defaults": {"endpoint", "given the defaults"},
 }
 
@@ -149,12 +150,27 @@ func printCounts(a *cli.App, op *sealanev1.Operation) {
 		printRollout(w, op)
 		return
 	}
+	if op.GetRepeatChanges() != nil {
+		printRepeat(a, op)
+		return
+	}
 	printDetails(a, op)
 	if sweepLeftSome(op) {
 		printLeftBySweep(a, op)
 	}
 	if isDryRun(op) {
 		printSample(a, op)
+	}
+}
+
+// printRepeat says what has become of the changes that a repeat_changes has not repeated.
+func printRepeat(a *cli.App, op *sealanev1.Operation) {
+	p := op.GetProgress()
+	if p.GetSkipped() > 0 {
+		fmt.Fprintf(a.Out, "  %d left out or needless, as `sealane cluster changes` shows\n", p.GetSkipped())
+	}
+	if p.GetFailed() > 0 {
+		fmt.Fprintf(a.Out, "  %d still waiting: %s\n", p.GetFailed(), cli.Printable(op.GetTargets()[0].GetNote()))
 	}
 }
 

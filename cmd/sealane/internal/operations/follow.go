@@ -102,9 +102,6 @@ func Start(a *cli.App, cmd *cobra.Command, o Flags, req *sealanev1.CreateOperati
 	req.OperationId = cmp.Or(o.OperationID, client.NewKey())
 	req.Reason = o.Reason
 	return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
-		if req.GetResumeCluster() != nil {
-			warnOfLaterChanges(ctx, a, c)
-		}
 		op, err := create(ctx, c, req)
 		if err != nil {
 			return explainCreateError(a, req, err)

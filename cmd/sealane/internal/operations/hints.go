@@ -172,13 +172,3 @@ func warnOfFewerReplicas(ctx context.Context, a *cli.App, c *client.Client, leav
 			"the cluster survives the loss of one node, not two", leaving)
 	}
 }
-
-// warnOfLaterChanges repeats, at the resume, what a restore to an earlier point has undone.
-func warnOfLaterChanges(ctx context.Context, a *cli.App, c *client.Client) {
-	status, _ := c.Cluster().GetCluster(ctx, &sealanev1.GetClusterRequest{}) // the resume is registered regardless
-	cluster := status.GetCluster()
-	if later := cluster.GetRestored().GetLaterChanges(); later != "" && cluster.GetPaused() {
-		fmt.Fprintf(a.Err, "warning: the restore has undone %s; what you have not repeated stays undone\n",
-			cli.Printable(later))
-	}
-}

@@ -17,6 +17,7 @@ class Reason(StrEnum):
     BACKUP_RUNNING = "BACKUP_RUNNING"
     CANCELLATION_RUNNING = "CANCELLATION_RUNNING"
     CANCELLED = "CANCELLED"
+    CHANGES_UNDONE = "CHANGES_UNDONE"
     CLUSTER_KEY_REQUIRED = "CLUSTER_KEY_REQUIRED"
     CLUSTER_NOT_FOUNDED = "CLUSTER_NOT_FOUNDED"
     CLUSTER_NOT_PAUSED = "CLUSTER_NOT_PAUSED"
@@ -142,7 +143,7 @@ class Reason(StrEnum):
     WATCHER_TOO_SLOW = "WATCHER_TOO_SLOW"
 
 
-_COUNTS = frozenset({"accepted", "accepted_bytes", "acked", "applied", "attempts", "behind_uncertain", "bytes", "bytes_in_flight", "bytes_written", "cancelled", "count", "created", "dead_lettered", "dead_letters", "delivered", "delivered_bytes", "destinations", "discarded", "dlq_depth", "dropped", "dropped_unread", "entries", "erased", "examined", "expired", "failed", "failed_connections", "free_bytes", "held", "held_cancelled", "held_left", "in_flight", "in_stream", "kept", "lag", "leases_ended", "left_in_streams", "length", "matched", "max_bytes", "max_bytes_in_flight", "max_pending", "max_pending_bytes", "messages", "missed_skipped", "nacked", "not_known", "not_published", "omitted_objects", "open_attempts", "other", "past_expire_at", "payload_removed", "pending", "pending_bytes", "published", "published_bytes", "replayed", "reserve_bytes", "retention_maxlen", "scheduled", "skipped", "stored_bytes", "succeeded", "superseded", "throttled", "total", "total_bytes", "uncertain", "uncertain_attempts", "unknown", "unrelayed", "waiting", "withdrawn"})
+_COUNTS = frozenset({"accepted", "accepted_bytes", "acked", "applied", "attempts", "behind_uncertain", "bytes", "bytes_in_flight", "bytes_written", "cancelled", "changes", "changes_waiting", "count", "created", "dead_lettered", "dead_letters", "delivered", "delivered_bytes", "destinations", "discarded", "dlq_depth", "dropped", "dropped_unread", "entries", "erased", "examined", "expired", "failed", "failed_connections", "free_bytes", "held", "held_cancelled", "held_left", "in_flight", "in_stream", "kept", "lag", "leases_ended", "left_in_streams", "length", "matched", "max_bytes", "max_bytes_in_flight", "max_pending", "max_pending_bytes", "messages", "missed_skipped", "nacked", "not_known", "not_published", "number", "omitted_objects", "open_attempts", "other", "past_expire_at", "payload_removed", "pending", "pending_bytes", "published", "published_bytes", "replayed", "reserve_bytes", "retention_maxlen", "scheduled", "skipped", "stored_bytes", "succeeded", "superseded", "throttled", "total", "total_bytes", "uncertain", "uncertain_attempts", "unknown", "unrelayed", "waiting", "withdrawn"})
 _OPAQUE = frozenset({"attribute_values", "attributes", "details", "encrypted", "extensions", "headers", "labels", "metadata", "params", "previews", "sources", "version_payloads", "versions"})
 
 

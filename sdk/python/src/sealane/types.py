@@ -561,6 +561,10 @@ class CheckOutboxResponse(TypedDict):
     """The cluster has no disk, and ends with its process."""
     recognized: bool
     """At least one of the receipts is from this cluster or one that it descends from, and none is from another."""
+    restored_point_age: NotRequired[str]
+    """How long ago the point was that it was restored to. Set while it takes the rows that the restore has lost."""
+    resume_age: NotRequired[str]
+    """How long ago it was resumed. Set with restored_point_age, from the resume on."""
     rooms: list[OutboxRoom]
     """One for each target, in their order."""
     upgraded: bool
@@ -886,6 +890,8 @@ class CreateOperationRequest(TypedDict):
     """Takes a node out of the cluster."""
     repair_replicas: NotRequired[RepairReplicas]
     """Refill replicas that differ from the majority."""
+    repeat_changes: NotRequired[RepeatChanges]
+    """Makes the changes again that a restore has undone."""
     repin_messages: NotRequired[RepinMessages]
     """Moves pending messages onto another version of their destination."""
     replay: NotRequired[Replay]
@@ -3232,6 +3238,22 @@ class ListUncertainAttemptsResponse(TypedDict):
     """Oldest first. A page may hold fewer rows than asked for although there are more."""
 
 
+class ListUndoneChangesQuery(TypedDict):
+    """The parameters of ListUndoneChanges."""
+    page_size: NotRequired[int]
+    """Most rows of a page, 1 to 1,000. 0 means 100."""
+    page_token: NotRequired[str]
+    """next_page_token of the previous page. Empty: the first page."""
+
+
+class ListUndoneChangesResponse(TypedDict):
+    """A page of the undone changes."""
+    changes: list[UndoneChange]
+    """Oldest first."""
+    next_page_token: str
+    """Token of the next page; empty on the last one."""
+
+
 class Message(TypedDict):
     """Everything Sealane knows about one message: what was submitted, and each generation of its delivery. A submit creates the first generation, and each reschedule or replay creates another. A position is a place in a shard's log, written `shard:index`. Times are on the shard's clock, which never goes back."""
     accepted_at: NotRequired[str]
@@ -3718,6 +3740,8 @@ class Operation(TypedDict):
     """Takes a node out of the cluster."""
     repair_replicas: NotRequired[RepairReplicasOutput]
     """Refill replicas that differ from the majority."""
+    repeat_changes: NotRequired[RepeatChangesOutput]
+    """Makes the changes again that a restore has undone."""
     repin_messages: NotRequired[RepinMessagesOutput]
     """Moves pending messages onto another version of their destination."""
     replay: NotRequired[ReplayOutput]
@@ -4216,6 +4240,8 @@ class PublishRequest(TypedDict):
     """After this time the event is not sent to an endpoint, or handed to a worker. Later than deliver_at and than now. Absent: only the lifetimes of the subscribers apply."""
     idempotency_key: NotRequired[str]
     """A repeated publish with the same key and ordering key inside the stream's idempotency window gives the first response. Empty: it appends a second entry."""
+    lost_id: NotRequired[str]
+    """The ID of an event that a restore may have lost, as in a SubmitRequest."""
     namespace: NotRequired[str]
     """The stream's namespace, as in a SubmitRequest."""
     ordering_key: NotRequired[str]
@@ -4602,6 +4628,18 @@ class RepairReplicasOutput(TypedDict):
     """Only this shard."""
 
 
+class RepeatChanges(TypedDict):
+    """Makes the waiting changes of a restored cluster again, in their order. It stops at one that the cluster refuses, and its detail then says why. Another such operation goes on from there."""
+    leave_out: NotRequired[str]
+    """The numbers of the changes that stay undone, such as `3,7-9`. What depends on one of them is left out too."""
+
+
+class RepeatChangesOutput(TypedDict):
+    """Makes the waiting changes of a restored cluster again, in their order. It stops at one that the cluster refuses, and its detail then says why. Another such operation goes on from there."""
+    leave_out: str
+    """The numbers of the changes that stay undone, such as `3,7-9`. What depends on one of them is left out too."""
+
+
 class RepinMessages(TypedDict):
     """Moves pending messages onto another version of their destination. What is in flight or UNCERTAIN stays."""
     destination: NotRequired[str]
@@ -4854,10 +4892,16 @@ class RestoredBackup(TypedDict):
     """Its id."""
     began: NotRequired[str]
     """When it was begun."""
+    changes: str
+    """How many undone changes ListUndoneChanges has."""
+    changes_unknown: list[str]
+    """The times of which the changes cannot be known, for people to read."""
+    changes_waiting: str
+    """How many of them must be repeated or left out before the resume."""
     incarnation: str
     """Incarnation of the cluster that it was taken of."""
     later_changes: str
-    """Counts the erasures, revocations and other changes that the archive has from after the restored point, and that this cluster therefore lacks, for people to read. Empty if there were none."""
+    """Counts the changes that the restore has undone, by their kinds, for people to read. Empty if there were none."""
     restored_at: NotRequired[str]
     """When it was restored."""
 
@@ -5585,6 +5629,8 @@ class SubmitRequest(TypedDict):
     """Headers of this message, sent with every attempt: up to 64, 8 KiB together, with values of printable ASCII. The destination must allow each name (`http.forward_headers`). Names have no case."""
     idempotency_key: NotRequired[str]
     """Up to 255 bytes. Repeating a submit with the same key, destination and ordering key within the destination's idempotency window returns the first response. Empty: a repeated submit creates a second message (the Go client always sets a key)."""
+    lost_id: NotRequired[str]
+    """For the outbox's relay: a restore may have lost this message, which had this ID. It is empty if the ID is not known. Only a restored cluster takes it, until 30 days after its resume. The message keeps the ID if it can, and is marked as a possible duplicate. ALREADY_TERMINAL says that it was erased, cancelled or deleted. After a refusal for this field, the value `released` submits the message under a new ID."""
     namespace: NotRequired[str]
     """The destination's namespace, so that one batch can serve many customers. Absent: that of the call. Any other needs the role platform, and an empty one is refused."""
     ordering_key: NotRequired[str]
@@ -6143,6 +6189,29 @@ class UncertaintyPolicyOutput(TypedDict):
     """With retry: how long the receiver deduplicates a repeated webhook-id, counted from the start of the first attempt. A retry must end within this window, and then does not count as a possible duplicate. Excludes accept_duplicates."""
     when_exhausted: WhenExhausted
     """When the retries are used up. Unset: hold."""
+
+
+class UndoneChange(TypedDict):
+    """A change that a restore has undone: one from after the restored point, or an operation that was under way."""
+    actor: str
+    """Who made it, if that is known."""
+    at: NotRequired[str]
+    """When it was first made."""
+    description: str
+    """What was changed, and how, for people to read. It has no URL and no secret."""
+    detail: str
+    """Why it was left out or is needless, or what repeating it has left."""
+    kind: str
+    """creation, reuse, change, deletion, revocation, pause, resume, erasure, cancellation, reschedule or purge."""
+    namespace: str
+    """The namespace that it concerns, if that is one, and is known."""
+    number: str
+    """Its place in the order of the changes, from 1."""
+    state: UndoneState
+    """What has become of it."""
+
+
+type UndoneState = Literal["STATE_UNSPECIFIED", "WAITING", "REPEATED", "LEFT_OUT", "NEEDLESS"]
 
 
 class UpdateDestinationQuery(TypedDict):

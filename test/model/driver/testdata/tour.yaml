@@ -80,6 +80,12 @@
 - delete customer: {customer: acme}
 - restore customer: {customer: acme}
 - backup: {}
+- pause customer: {customer: acme}
+- change url: {customer: acme, target: mail, host: a}
+- restore: {archive: true}
+- resume cluster: {}
+- repeat changes: {mistake: PauseCustomer}
+- resume cluster: {}
 - wait: {for: 768h7m}
 - restore: {}
 - resume cluster: {}

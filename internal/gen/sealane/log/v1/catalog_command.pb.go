@@ -63,6 +63,9 @@ type CatalogCommand struct {
 	//	*CatalogCommand_FoundShards
 	//	*CatalogCommand_ReachPauses
 	//	*CatalogCommand_AgeGraces
+	//	*CatalogCommand_SettleChanges
+	//	*CatalogCommand_RepeatChange
+	//	*CatalogCommand_ForgetUndone
 	Kind          isCatalogCommand_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -420,6 +423,33 @@ func (x *CatalogCommand) GetAgeGraces() *AgeGraces {
 	return nil
 }
 
+func (x *CatalogCommand) GetSettleChanges() *SettleChanges {
+	if x != nil {
+		if x, ok := x.Kind.(*CatalogCommand_SettleChanges); ok {
+			return x.SettleChanges
+		}
+	}
+	return nil
+}
+
+func (x *CatalogCommand) GetRepeatChange() *RepeatChange {
+	if x != nil {
+		if x, ok := x.Kind.(*CatalogCommand_RepeatChange); ok {
+			return x.RepeatChange
+		}
+	}
+	return nil
+}
+
+func (x *CatalogCommand) GetForgetUndone() *ForgetUndone {
+	if x != nil {
+		if x, ok := x.Kind.(*CatalogCommand_ForgetUndone); ok {
+			return x.ForgetUndone
+		}
+	}
+	return nil
+}
+
 type isCatalogCommand_Kind interface {
 	isCatalogCommand_Kind()
 }
@@ -599,6 +629,21 @@ type CatalogCommand_AgeGraces struct {
 	AgeGraces *AgeGraces `protobuf:"bytes,43,opt,name=age_graces,json=ageGraces,proto3,oneof"`
 }
 
+type CatalogCommand_SettleChanges struct {
+	// Records what has become of undone changes. From apply version 15, like the two below.
+	SettleChanges *SettleChanges `protobuf:"bytes,44,opt,name=settle_changes,json=settleChanges,proto3,oneof"`
+}
+
+type CatalogCommand_RepeatChange struct {
+	// Repeats an undone change.
+	RepeatChange *RepeatChange `protobuf:"bytes,45,opt,name=repeat_change,json=repeatChange,proto3,oneof"`
+}
+
+type CatalogCommand_ForgetUndone struct {
+	// Removes a page of the undone changes.
+	ForgetUndone *ForgetUndone `protobuf:"bytes,46,opt,name=forget_undone,json=forgetUndone,proto3,oneof"`
+}
+
 func (*CatalogCommand_FoundCluster) isCatalogCommand_Kind() {}
 
 func (*CatalogCommand_ApplyDestination) isCatalogCommand_Kind() {}
@@ -669,6 +714,177 @@ func (*CatalogCommand_ReachPauses) isCatalogCommand_Kind() {}
 
 func (*CatalogCommand_AgeGraces) isCatalogCommand_Kind() {}
 
+func (*CatalogCommand_SettleChanges) isCatalogCommand_Kind() {}
+
+func (*CatalogCommand_RepeatChange) isCatalogCommand_Kind() {}
+
+func (*CatalogCommand_ForgetUndone) isCatalogCommand_Kind() {}
+
+// Records what has become of changes that a restore has undone.
+type SettleChanges struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The number of the first.
+	From uint64 `protobuf:"varint,1,opt,name=from,proto3" json:"from,omitempty"`
+	// The number of the last.
+	Through uint64 `protobuf:"varint,2,opt,name=through,proto3" json:"through,omitempty"`
+	// A catalog.ChangeState.
+	State uint32 `protobuf:"varint,3,opt,name=state,proto3" json:"state,omitempty"`
+	// Why.
+	Detail        string `protobuf:"bytes,4,opt,name=detail,proto3" json:"detail,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SettleChanges) Reset() {
+	*x = SettleChanges{}
+	mi := &file_sealane_log_v1_catalog_command_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SettleChanges) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SettleChanges) ProtoMessage() {}
+
+func (x *SettleChanges) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_log_v1_catalog_command_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SettleChanges.ProtoReflect.Descriptor instead.
+func (*SettleChanges) Descriptor() ([]byte, []int) {
+	return file_sealane_log_v1_catalog_command_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *SettleChanges) GetFrom() uint64 {
+	if x != nil {
+		return x.From
+	}
+	return 0
+}
+
+func (x *SettleChanges) GetThrough() uint64 {
+	if x != nil {
+		return x.Through
+	}
+	return 0
+}
+
+func (x *SettleChanges) GetState() uint32 {
+	if x != nil {
+		return x.State
+	}
+	return 0
+}
+
+func (x *SettleChanges) GetDetail() string {
+	if x != nil {
+		return x.Detail
+	}
+	return ""
+}
+
+// Applies a command while an undone change waits.
+type RepeatChange struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The change's number.
+	Number uint64 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
+	// An encoded CatalogCommand.
+	Command       []byte `protobuf:"bytes,2,opt,name=command,proto3" json:"command,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RepeatChange) Reset() {
+	*x = RepeatChange{}
+	mi := &file_sealane_log_v1_catalog_command_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RepeatChange) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RepeatChange) ProtoMessage() {}
+
+func (x *RepeatChange) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_log_v1_catalog_command_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RepeatChange.ProtoReflect.Descriptor instead.
+func (*RepeatChange) Descriptor() ([]byte, []int) {
+	return file_sealane_log_v1_catalog_command_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *RepeatChange) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *RepeatChange) GetCommand() []byte {
+	if x != nil {
+		return x.Command
+	}
+	return nil
+}
+
+// Removes a page of the undone changes and their marks.
+type ForgetUndone struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ForgetUndone) Reset() {
+	*x = ForgetUndone{}
+	mi := &file_sealane_log_v1_catalog_command_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ForgetUndone) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ForgetUndone) ProtoMessage() {}
+
+func (x *ForgetUndone) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_log_v1_catalog_command_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ForgetUndone.ProtoReflect.Descriptor instead.
+func (*ForgetUndone) Descriptor() ([]byte, []int) {
+	return file_sealane_log_v1_catalog_command_proto_rawDescGZIP(), []int{3}
+}
+
 // Sets the cluster's identity and shape. It is the first command of the log.
 type FoundCluster struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -686,7 +902,7 @@ type FoundCluster struct {
 
 func (x *FoundCluster) Reset() {
 	*x = FoundCluster{}
-	mi := &file_sealane_log_v1_catalog_command_proto_msgTypes[1]
+	mi := &file_sealane_log_v1_catalog_command_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -698,7 +914,7 @@ func (x *FoundCluster) String() string {
 func (*FoundCluster) ProtoMessage() {}
 
 func (x *FoundCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_log_v1_catalog_command_proto_msgTypes[1]
+	mi := &file_sealane_log_v1_catalog_command_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -711,7 +927,7 @@ func (x *FoundCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FoundCluster.ProtoReflect.Descriptor instead.
 func (*FoundCluster) Descriptor() ([]byte, []int) {
-	return file_sealane_log_v1_catalog_command_proto_rawDescGZIP(), []int{1}
+	return file_sealane_log_v1_catalog_command_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *FoundCluster) GetIncarnation() uint64 {
@@ -761,7 +977,7 @@ type CreateNamespace struct {
 
 func (x *CreateNamespace) Reset() {
 	*x = CreateNamespace{}
-	mi := &file_sealane_log_v1_catalog_command_proto_msgTypes[2]
+	mi := &file_sealane_log_v1_catalog_command_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -773,7 +989,7 @@ func (x *CreateNamespace) String() string {
 func (*CreateNamespace) ProtoMessage() {}
 
 func (x *CreateNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_log_v1_catalog_command_proto_msgTypes[2]
+	mi := &file_sealane_log_v1_catalog_command_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -786,7 +1002,7 @@ func (x *CreateNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateNamespace.ProtoReflect.Descriptor instead.
 func (*CreateNamespace) Descriptor() ([]byte, []int) {
-	return file_sealane_log_v1_catalog_command_proto_rawDescGZIP(), []int{2}
+	return file_sealane_log_v1_catalog_command_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *CreateNamespace) GetName() string {
@@ -857,7 +1073,7 @@ type ApplyDestination struct {
 
 func (x *ApplyDestination) Reset() {
 	*x = ApplyDestination{}
-	mi := &file_sealane_log_v1_catalog_command_proto_msgTypes[3]
+	mi := &file_sealane_log_v1_catalog_command_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -869,7 +1085,7 @@ func (x *ApplyDestination) String() string {
 func (*ApplyDestination) ProtoMessage() {}
 
 func (x *ApplyDestination) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_log_v1_catalog_command_proto_msgTypes[3]
+	mi := &file_sealane_log_v1_catalog_command_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -882,7 +1098,7 @@ func (x *ApplyDestination) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyDestination.ProtoReflect.Descriptor instead.
 func (*ApplyDestination) Descriptor() ([]byte, []int) {
-	return file_sealane_log_v1_catalog_command_proto_rawDescGZIP(), []int{3}
+	return file_sealane_log_v1_catalog_command_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ApplyDestination) GetNamespace() string {
@@ -988,7 +1204,7 @@ type DeleteDestination struct {
 
 func (x *DeleteDestination) Reset() {
 	*x = DeleteDestination{}
-	mi := &file_sealane_log_v1_catalog_command_proto_msgTypes[4]
+	mi := &file_sealane_log_v1_catalog_command_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1000,7 +1216,7 @@ func (x *DeleteDestination) String() string {
 func (*DeleteDestination) ProtoMessage() {}
 
 func (x *DeleteDestination) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_log_v1_catalog_command_proto_msgTypes[4]
+	mi := &file_sealane_log_v1_catalog_command_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1013,7 +1229,7 @@ func (x *DeleteDestination) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteDestination.ProtoReflect.Descriptor instead.
 func (*DeleteDestination) Descriptor() ([]byte, []int) {
-	return file_sealane_log_v1_catalog_command_proto_rawDescGZIP(), []int{4}
+	return file_sealane_log_v1_catalog_command_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *DeleteDestination) GetNamespace() string {
@@ -1055,7 +1271,7 @@ var File_sealane_log_v1_catalog_command_proto protoreflect.FileDescriptor
 
 const file_sealane_log_v1_catalog_command_proto_rawDesc = "" +
 	"\n" +
-	"$sealane/log/v1/catalog_command.proto\x12\x0esealane.log.v1\x1a#sealane/log/v1/catalog_access.proto\x1a$sealane/log/v1/catalog_cluster.proto\x1a&sealane/log/v1/catalog_operation.proto\x1a\x1csealane/log/v1/cleanup.proto\x1a\x1csealane/log/v1/command.proto\x1a sealane/log/v1/destination.proto\x1a\x19sealane/log/v1/keys.proto\x1a\x1asealane/log/v1/pause.proto\x1a\x1dsealane/log/v1/platform.proto\"\xce\x13\n" +
+	"$sealane/log/v1/catalog_command.proto\x12\x0esealane.log.v1\x1a#sealane/log/v1/catalog_access.proto\x1a$sealane/log/v1/catalog_cluster.proto\x1a&sealane/log/v1/catalog_operation.proto\x1a\x1csealane/log/v1/cleanup.proto\x1a\x1csealane/log/v1/command.proto\x1a sealane/log/v1/destination.proto\x1a\x19sealane/log/v1/keys.proto\x1a\x1asealane/log/v1/pause.proto\x1a\x1dsealane/log/v1/platform.proto\"\xa0\x15\n" +
 	"\x0eCatalogCommand\x12C\n" +
 	"\rfound_cluster\x18\x01 \x01(\v2\x1c.sealane.log.v1.FoundClusterH\x00R\ffoundCluster\x12O\n" +
 	"\x11apply_destination\x18\x02 \x01(\v2 .sealane.log.v1.ApplyDestinationH\x00R\x10applyDestination\x12R\n" +
@@ -1094,8 +1310,20 @@ const file_sealane_log_v1_catalog_command_proto_rawDesc = "" +
 	"\ffound_shards\x18) \x01(\v2\x1b.sealane.log.v1.FoundShardsH\x00R\vfoundShards\x12@\n" +
 	"\freach_pauses\x18* \x01(\v2\x1b.sealane.log.v1.ReachPausesH\x00R\vreachPauses\x12:\n" +
 	"\n" +
-	"age_graces\x18+ \x01(\v2\x19.sealane.log.v1.AgeGracesH\x00R\tageGracesB\x06\n" +
-	"\x04kind\"\xb0\x01\n" +
+	"age_graces\x18+ \x01(\v2\x19.sealane.log.v1.AgeGracesH\x00R\tageGraces\x12F\n" +
+	"\x0esettle_changes\x18, \x01(\v2\x1d.sealane.log.v1.SettleChangesH\x00R\rsettleChanges\x12C\n" +
+	"\rrepeat_change\x18- \x01(\v2\x1c.sealane.log.v1.RepeatChangeH\x00R\frepeatChange\x12C\n" +
+	"\rforget_undone\x18. \x01(\v2\x1c.sealane.log.v1.ForgetUndoneH\x00R\fforgetUndoneB\x06\n" +
+	"\x04kind\"k\n" +
+	"\rSettleChanges\x12\x12\n" +
+	"\x04from\x18\x01 \x01(\x04R\x04from\x12\x18\n" +
+	"\athrough\x18\x02 \x01(\x04R\athrough\x12\x14\n" +
+	"\x05state\x18\x03 \x01(\rR\x05state\x12\x16\n" +
+	"\x06detail\x18\x04 \x01(\tR\x06detail\"@\n" +
+	"\fRepeatChange\x12\x16\n" +
+	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x18\n" +
+	"\acommand\x18\x02 \x01(\fR\acommand\"\x0e\n" +
+	"\fForgetUndone\"\xb0\x01\n" +
 	"\fFoundCluster\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\x06R\vincarnation\x12\x16\n" +
 	"\x06shards\x18\x02 \x01(\rR\x06shards\x12-\n" +
@@ -1141,93 +1369,99 @@ func file_sealane_log_v1_catalog_command_proto_rawDescGZIP() []byte {
 	return file_sealane_log_v1_catalog_command_proto_rawDescData
 }
 
-var file_sealane_log_v1_catalog_command_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_sealane_log_v1_catalog_command_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
 var file_sealane_log_v1_catalog_command_proto_goTypes = []any{
 	(*CatalogCommand)(nil),      // 0: sealane.log.v1.CatalogCommand
-	(*FoundCluster)(nil),        // 1: sealane.log.v1.FoundCluster
-	(*CreateNamespace)(nil),     // 2: sealane.log.v1.CreateNamespace
-	(*ApplyDestination)(nil),    // 3: sealane.log.v1.ApplyDestination
-	(*DeleteDestination)(nil),   // 4: sealane.log.v1.DeleteDestination
-	(*RegisterNode)(nil),        // 5: sealane.log.v1.RegisterNode
-	(*SetNodeState)(nil),        // 6: sealane.log.v1.SetNodeState
-	(*ChangePlacement)(nil),     // 7: sealane.log.v1.ChangePlacement
-	(*PreferLeader)(nil),        // 8: sealane.log.v1.PreferLeader
-	(*RegisterOperation)(nil),   // 9: sealane.log.v1.RegisterOperation
-	(*AdvanceOperation)(nil),    // 10: sealane.log.v1.AdvanceOperation
-	(*FinishOperation)(nil),     // 11: sealane.log.v1.FinishOperation
-	(*RecordTargets)(nil),       // 12: sealane.log.v1.RecordTargets
-	(*RaiseClusterVersion)(nil), // 13: sealane.log.v1.RaiseClusterVersion
-	(*OpenFeatures)(nil),        // 14: sealane.log.v1.OpenFeatures
-	(*Revocation)(nil),          // 15: sealane.log.v1.Revocation
-	(*CreateApiKey)(nil),        // 16: sealane.log.v1.CreateApiKey
-	(*IndexDefinitions)(nil),    // 17: sealane.log.v1.IndexDefinitions
-	(*Erasures)(nil),            // 18: sealane.log.v1.Erasures
-	(*RemoveVersions)(nil),      // 19: sealane.log.v1.RemoveVersions
-	(*UpdateNamespace)(nil),     // 20: sealane.log.v1.UpdateNamespace
-	(*Invite)(nil),              // 21: sealane.log.v1.Invite
-	(*Redeem)(nil),              // 22: sealane.log.v1.Redeem
-	(*ClearNamespace)(nil),      // 23: sealane.log.v1.ClearNamespace
-	(*SetClockBack)(nil),        // 24: sealane.log.v1.SetClockBack
-	(*ChooseKey)(nil),           // 25: sealane.log.v1.ChooseKey
-	(*Reencrypt)(nil),           // 26: sealane.log.v1.Reencrypt
-	(*SetPlatform)(nil),         // 27: sealane.log.v1.SetPlatform
-	(*ForgetChanges)(nil),       // 28: sealane.log.v1.ForgetChanges
-	(*WithdrawInvitation)(nil),  // 29: sealane.log.v1.WithdrawInvitation
-	(*FoundShards)(nil),         // 30: sealane.log.v1.FoundShards
-	(*ReachPauses)(nil),         // 31: sealane.log.v1.ReachPauses
-	(*AgeGraces)(nil),           // 32: sealane.log.v1.AgeGraces
-	(*ClusterNode)(nil),         // 33: sealane.log.v1.ClusterNode
-	(*NamespaceSettings)(nil),   // 34: sealane.log.v1.NamespaceSettings
-	(*DestinationSpec)(nil),     // 35: sealane.log.v1.DestinationSpec
-	(*Exposure)(nil),            // 36: sealane.log.v1.Exposure
+	(*SettleChanges)(nil),       // 1: sealane.log.v1.SettleChanges
+	(*RepeatChange)(nil),        // 2: sealane.log.v1.RepeatChange
+	(*ForgetUndone)(nil),        // 3: sealane.log.v1.ForgetUndone
+	(*FoundCluster)(nil),        // 4: sealane.log.v1.FoundCluster
+	(*CreateNamespace)(nil),     // 5: sealane.log.v1.CreateNamespace
+	(*ApplyDestination)(nil),    // 6: sealane.log.v1.ApplyDestination
+	(*DeleteDestination)(nil),   // 7: sealane.log.v1.DeleteDestination
+	(*RegisterNode)(nil),        // 8: sealane.log.v1.RegisterNode
+	(*SetNodeState)(nil),        // 9: sealane.log.v1.SetNodeState
+	(*ChangePlacement)(nil),     // 10: sealane.log.v1.ChangePlacement
+	(*PreferLeader)(nil),        // 11: sealane.log.v1.PreferLeader
+	(*RegisterOperation)(nil),   // 12: sealane.log.v1.RegisterOperation
+	(*AdvanceOperation)(nil),    // 13: sealane.log.v1.AdvanceOperation
+	(*FinishOperation)(nil),     // 14: sealane.log.v1.FinishOperation
+	(*RecordTargets)(nil),       // 15: sealane.log.v1.RecordTargets
+	(*RaiseClusterVersion)(nil), // 16: sealane.log.v1.RaiseClusterVersion
+	(*OpenFeatures)(nil),        // 17: sealane.log.v1.OpenFeatures
+	(*Revocation)(nil),          // 18: sealane.log.v1.Revocation
+	(*CreateApiKey)(nil),        // 19: sealane.log.v1.CreateApiKey
+	(*IndexDefinitions)(nil),    // 20: sealane.log.v1.IndexDefinitions
+	(*Erasures)(nil),            // 21: sealane.log.v1.Erasures
+	(*RemoveVersions)(nil),      // 22: sealane.log.v1.RemoveVersions
+	(*UpdateNamespace)(nil),     // 23: sealane.log.v1.UpdateNamespace
+	(*Invite)(nil),              // 24: sealane.log.v1.Invite
+	(*Redeem)(nil),              // 25: sealane.log.v1.Redeem
+	(*ClearNamespace)(nil),      // 26: sealane.log.v1.ClearNamespace
+	(*SetClockBack)(nil),        // 27: sealane.log.v1.SetClockBack
+	(*ChooseKey)(nil),           // 28: sealane.log.v1.ChooseKey
+	(*Reencrypt)(nil),           // 29: sealane.log.v1.Reencrypt
+	(*SetPlatform)(nil),         // 30: sealane.log.v1.SetPlatform
+	(*ForgetChanges)(nil),       // 31: sealane.log.v1.ForgetChanges
+	(*WithdrawInvitation)(nil),  // 32: sealane.log.v1.WithdrawInvitation
+	(*FoundShards)(nil),         // 33: sealane.log.v1.FoundShards
+	(*ReachPauses)(nil),         // 34: sealane.log.v1.ReachPauses
+	(*AgeGraces)(nil),           // 35: sealane.log.v1.AgeGraces
+	(*ClusterNode)(nil),         // 36: sealane.log.v1.ClusterNode
+	(*NamespaceSettings)(nil),   // 37: sealane.log.v1.NamespaceSettings
+	(*DestinationSpec)(nil),     // 38: sealane.log.v1.DestinationSpec
+	(*Exposure)(nil),            // 39: sealane.log.v1.Exposure
 }
 var file_sealane_log_v1_catalog_command_proto_depIdxs = []int32{
-	1,  // 0: sealane.log.v1.CatalogCommand.found_cluster:type_name -> sealane.log.v1.FoundCluster
-	3,  // 1: sealane.log.v1.CatalogCommand.apply_destination:type_name -> sealane.log.v1.ApplyDestination
-	4,  // 2: sealane.log.v1.CatalogCommand.delete_destination:type_name -> sealane.log.v1.DeleteDestination
-	2,  // 3: sealane.log.v1.CatalogCommand.create_namespace:type_name -> sealane.log.v1.CreateNamespace
-	5,  // 4: sealane.log.v1.CatalogCommand.register_node:type_name -> sealane.log.v1.RegisterNode
-	6,  // 5: sealane.log.v1.CatalogCommand.set_node_state:type_name -> sealane.log.v1.SetNodeState
-	7,  // 6: sealane.log.v1.CatalogCommand.change_placement:type_name -> sealane.log.v1.ChangePlacement
-	8,  // 7: sealane.log.v1.CatalogCommand.prefer_leader:type_name -> sealane.log.v1.PreferLeader
-	9,  // 8: sealane.log.v1.CatalogCommand.register_operation:type_name -> sealane.log.v1.RegisterOperation
-	10, // 9: sealane.log.v1.CatalogCommand.advance_operation:type_name -> sealane.log.v1.AdvanceOperation
-	11, // 10: sealane.log.v1.CatalogCommand.finish_operation:type_name -> sealane.log.v1.FinishOperation
-	12, // 11: sealane.log.v1.CatalogCommand.record_targets:type_name -> sealane.log.v1.RecordTargets
-	13, // 12: sealane.log.v1.CatalogCommand.raise_version:type_name -> sealane.log.v1.RaiseClusterVersion
-	14, // 13: sealane.log.v1.CatalogCommand.open_features:type_name -> sealane.log.v1.OpenFeatures
-	15, // 14: sealane.log.v1.CatalogCommand.revoke_namespace:type_name -> sealane.log.v1.Revocation
-	16, // 15: sealane.log.v1.CatalogCommand.create_api_key:type_name -> sealane.log.v1.CreateApiKey
-	15, // 16: sealane.log.v1.CatalogCommand.revoke_api_key:type_name -> sealane.log.v1.Revocation
-	17, // 17: sealane.log.v1.CatalogCommand.index_definitions:type_name -> sealane.log.v1.IndexDefinitions
-	18, // 18: sealane.log.v1.CatalogCommand.begin_erasure:type_name -> sealane.log.v1.Erasures
-	18, // 19: sealane.log.v1.CatalogCommand.finish_erasure:type_name -> sealane.log.v1.Erasures
-	19, // 20: sealane.log.v1.CatalogCommand.remove_versions:type_name -> sealane.log.v1.RemoveVersions
-	20, // 21: sealane.log.v1.CatalogCommand.update_namespace:type_name -> sealane.log.v1.UpdateNamespace
-	21, // 22: sealane.log.v1.CatalogCommand.invite:type_name -> sealane.log.v1.Invite
-	22, // 23: sealane.log.v1.CatalogCommand.redeem:type_name -> sealane.log.v1.Redeem
-	23, // 24: sealane.log.v1.CatalogCommand.clear_namespace:type_name -> sealane.log.v1.ClearNamespace
-	24, // 25: sealane.log.v1.CatalogCommand.set_clock_back:type_name -> sealane.log.v1.SetClockBack
-	25, // 26: sealane.log.v1.CatalogCommand.choose_key:type_name -> sealane.log.v1.ChooseKey
-	26, // 27: sealane.log.v1.CatalogCommand.reencrypt:type_name -> sealane.log.v1.Reencrypt
-	27, // 28: sealane.log.v1.CatalogCommand.set_platform:type_name -> sealane.log.v1.SetPlatform
-	28, // 29: sealane.log.v1.CatalogCommand.forget_changes:type_name -> sealane.log.v1.ForgetChanges
-	15, // 30: sealane.log.v1.CatalogCommand.revoke_file_key:type_name -> sealane.log.v1.Revocation
-	29, // 31: sealane.log.v1.CatalogCommand.withdraw_invitation:type_name -> sealane.log.v1.WithdrawInvitation
-	30, // 32: sealane.log.v1.CatalogCommand.found_shards:type_name -> sealane.log.v1.FoundShards
-	31, // 33: sealane.log.v1.CatalogCommand.reach_pauses:type_name -> sealane.log.v1.ReachPauses
-	32, // 34: sealane.log.v1.CatalogCommand.age_graces:type_name -> sealane.log.v1.AgeGraces
-	33, // 35: sealane.log.v1.FoundCluster.founders:type_name -> sealane.log.v1.ClusterNode
-	34, // 36: sealane.log.v1.CreateNamespace.settings:type_name -> sealane.log.v1.NamespaceSettings
-	35, // 37: sealane.log.v1.ApplyDestination.spec:type_name -> sealane.log.v1.DestinationSpec
-	36, // 38: sealane.log.v1.ApplyDestination.accepted:type_name -> sealane.log.v1.Exposure
-	35, // 39: sealane.log.v1.ApplyDestination.subscription:type_name -> sealane.log.v1.DestinationSpec
-	36, // 40: sealane.log.v1.DeleteDestination.accepted:type_name -> sealane.log.v1.Exposure
-	41, // [41:41] is the sub-list for method output_type
-	41, // [41:41] is the sub-list for method input_type
-	41, // [41:41] is the sub-list for extension type_name
-	41, // [41:41] is the sub-list for extension extendee
-	0,  // [0:41] is the sub-list for field type_name
+	4,  // 0: sealane.log.v1.CatalogCommand.found_cluster:type_name -> sealane.log.v1.FoundCluster
+	6,  // 1: sealane.log.v1.CatalogCommand.apply_destination:type_name -> sealane.log.v1.ApplyDestination
+	7,  // 2: sealane.log.v1.CatalogCommand.delete_destination:type_name -> sealane.log.v1.DeleteDestination
+	5,  // 3: sealane.log.v1.CatalogCommand.create_namespace:type_name -> sealane.log.v1.CreateNamespace
+	8,  // 4: sealane.log.v1.CatalogCommand.register_node:type_name -> sealane.log.v1.RegisterNode
+	9,  // 5: sealane.log.v1.CatalogCommand.set_node_state:type_name -> sealane.log.v1.SetNodeState
+	10, // 6: sealane.log.v1.CatalogCommand.change_placement:type_name -> sealane.log.v1.ChangePlacement
+	11, // 7: sealane.log.v1.CatalogCommand.prefer_leader:type_name -> sealane.log.v1.PreferLeader
+	12, // 8: sealane.log.v1.CatalogCommand.register_operation:type_name -> sealane.log.v1.RegisterOperation
+	13, // 9: sealane.log.v1.CatalogCommand.advance_operation:type_name -> sealane.log.v1.AdvanceOperation
+	14, // 10: sealane.log.v1.CatalogCommand.finish_operation:type_name -> sealane.log.v1.FinishOperation
+	15, // 11: sealane.log.v1.CatalogCommand.record_targets:type_name -> sealane.log.v1.RecordTargets
+	16, // 12: sealane.log.v1.CatalogCommand.raise_version:type_name -> sealane.log.v1.RaiseClusterVersion
+	17, // 13: sealane.log.v1.CatalogCommand.open_features:type_name -> sealane.log.v1.OpenFeatures
+	18, // 14: sealane.log.v1.CatalogCommand.revoke_namespace:type_name -> sealane.log.v1.Revocation
+	19, // 15: sealane.log.v1.CatalogCommand.create_api_key:type_name -> sealane.log.v1.CreateApiKey
+	18, // 16: sealane.log.v1.CatalogCommand.revoke_api_key:type_name -> sealane.log.v1.Revocation
+	20, // 17: sealane.log.v1.CatalogCommand.index_definitions:type_name -> sealane.log.v1.IndexDefinitions
+	21, // 18: sealane.log.v1.CatalogCommand.begin_erasure:type_name -> sealane.log.v1.Erasures
+	21, // 19: sealane.log.v1.CatalogCommand.finish_erasure:type_name -> sealane.log.v1.Erasures
+	22, // 20: sealane.log.v1.CatalogCommand.remove_versions:type_name -> sealane.log.v1.RemoveVersions
+	23, // 21: sealane.log.v1.CatalogCommand.update_namespace:type_name -> sealane.log.v1.UpdateNamespace
+	24, // 22: sealane.log.v1.CatalogCommand.invite:type_name -> sealane.log.v1.Invite
+	25, // 23: sealane.log.v1.CatalogCommand.redeem:type_name -> sealane.log.v1.Redeem
+	26, // 24: sealane.log.v1.CatalogCommand.clear_namespace:type_name -> sealane.log.v1.ClearNamespace
+	27, // 25: sealane.log.v1.CatalogCommand.set_clock_back:type_name -> sealane.log.v1.SetClockBack
+	28, // 26: sealane.log.v1.CatalogCommand.choose_key:type_name -> sealane.log.v1.ChooseKey
+	29, // 27: sealane.log.v1.CatalogCommand.reencrypt:type_name -> sealane.log.v1.Reencrypt
+	30, // 28: sealane.log.v1.CatalogCommand.set_platform:type_name -> sealane.log.v1.SetPlatform
+	31, // 29: sealane.log.v1.CatalogCommand.forget_changes:type_name -> sealane.log.v1.ForgetChanges
+	18, // 30: sealane.log.v1.CatalogCommand.revoke_file_key:type_name -> sealane.log.v1.Revocation
+	32, // 31: sealane.log.v1.CatalogCommand.withdraw_invitation:type_name -> sealane.log.v1.WithdrawInvitation
+	33, // 32: sealane.log.v1.CatalogCommand.found_shards:type_name -> sealane.log.v1.FoundShards
+	34, // 33: sealane.log.v1.CatalogCommand.reach_pauses:type_name -> sealane.log.v1.ReachPauses
+	35, // 34: sealane.log.v1.CatalogCommand.age_graces:type_name -> sealane.log.v1.AgeGraces
+	1,  // 35: sealane.log.v1.CatalogCommand.settle_changes:type_name -> sealane.log.v1.SettleChanges
+	2,  // 36: sealane.log.v1.CatalogCommand.repeat_change:type_name -> sealane.log.v1.RepeatChange
+	3,  // 37: sealane.log.v1.CatalogCommand.forget_undone:type_name -> sealane.log.v1.ForgetUndone
+	36, // 38: sealane.log.v1.FoundCluster.founders:type_name -> sealane.log.v1.ClusterNode
+	37, // 39: sealane.log.v1.CreateNamespace.settings:type_name -> sealane.log.v1.NamespaceSettings
+	38, // 40: sealane.log.v1.ApplyDestination.spec:type_name -> sealane.log.v1.DestinationSpec
+	39, // 41: sealane.log.v1.ApplyDestination.accepted:type_name -> sealane.log.v1.Exposure
+	38, // 42: sealane.log.v1.ApplyDestination.subscription:type_name -> sealane.log.v1.DestinationSpec
+	39, // 43: sealane.log.v1.DeleteDestination.accepted:type_name -> sealane.log.v1.Exposure
+	44, // [44:44] is the sub-list for method output_type
+	44, // [44:44] is the sub-list for method input_type
+	44, // [44:44] is the sub-list for extension type_name
+	44, // [44:44] is the sub-list for extension extendee
+	0,  // [0:44] is the sub-list for field type_name
 }
 
 func init() { file_sealane_log_v1_catalog_command_proto_init() }
@@ -1280,6 +1514,9 @@ func file_sealane_log_v1_catalog_command_proto_init() {
 		(*CatalogCommand_FoundShards)(nil),
 		(*CatalogCommand_ReachPauses)(nil),
 		(*CatalogCommand_AgeGraces)(nil),
+		(*CatalogCommand_SettleChanges)(nil),
+		(*CatalogCommand_RepeatChange)(nil),
+		(*CatalogCommand_ForgetUndone)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -1287,7 +1524,7 @@ func file_sealane_log_v1_catalog_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sealane_log_v1_catalog_command_proto_rawDesc), len(file_sealane_log_v1_catalog_command_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   5,
+			NumMessages:   8,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

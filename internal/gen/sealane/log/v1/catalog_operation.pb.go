@@ -107,6 +107,8 @@ const (
 	OperationKind_OPERATION_KIND_CANCEL_SWEEP OperationKind = 39
 	// Recovers every destination.
 	OperationKind_OPERATION_KIND_RECOVER_SWEEP OperationKind = 40
+	// Repeats the changes that a restore has undone.
+	OperationKind_OPERATION_KIND_REPEAT_CHANGES OperationKind = 41
 )
 
 // Enum value maps for OperationKind.
@@ -153,6 +155,7 @@ var (
 		38: "OPERATION_KIND_RESTORE_NAMESPACE",
 		39: "OPERATION_KIND_CANCEL_SWEEP",
 		40: "OPERATION_KIND_RECOVER_SWEEP",
+		41: "OPERATION_KIND_REPEAT_CHANGES",
 	}
 	OperationKind_value = map[string]int32{
 		"OPERATION_KIND_UNSPECIFIED":             0,
@@ -196,6 +199,7 @@ var (
 		"OPERATION_KIND_RESTORE_NAMESPACE":       38,
 		"OPERATION_KIND_CANCEL_SWEEP":            39,
 		"OPERATION_KIND_RECOVER_SWEEP":           40,
+		"OPERATION_KIND_REPEAT_CHANGES":          41,
 	}
 )
 
@@ -1030,7 +1034,9 @@ type OperationParams struct {
 	// The log index at which the dry run was registered that a sweep confirms.
 	DryRunIndex uint64 `protobuf:"varint,15,opt,name=dry_run_index,json=dryRunIndex,proto3" json:"dry_run_index,omitempty"`
 	// Lets apply_endpoint_defaults shorten the retention of stored dead letters.
-	Force         bool `protobuf:"varint,20,opt,name=force,proto3" json:"force,omitempty"`
+	Force bool `protobuf:"varint,20,opt,name=force,proto3" json:"force,omitempty"`
+	// The numbers of the changes that repeat_changes leaves out. From apply version 15.
+	LeaveOut      string `protobuf:"bytes,21,opt,name=leave_out,json=leaveOut,proto3" json:"leave_out,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1175,6 +1181,13 @@ func (x *OperationParams) GetForce() bool {
 		return x.Force
 	}
 	return false
+}
+
+func (x *OperationParams) GetLeaveOut() string {
+	if x != nil {
+		return x.LeaveOut
+	}
+	return ""
 }
 
 // An operation's stage in one group.
@@ -1767,7 +1780,7 @@ const file_sealane_log_v1_catalog_operation_proto_rawDesc = "" +
 	"\n" +
 	"error_hash\x18\x14 \x01(\x06R\terrorHash\x12\x1d\n" +
 	"\n" +
-	"cause_hash\x18\x15 \x01(\x06R\tcauseHash\"\xc1\x03\n" +
+	"cause_hash\x18\x15 \x01(\x06R\tcauseHash\"\xde\x03\n" +
 	"\x0fOperationParams\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12!\n" +
 	"\fpeer_address\x18\x02 \x01(\tR\vpeerAddress\x12\x12\n" +
@@ -1786,7 +1799,8 @@ const file_sealane_log_v1_catalog_operation_proto_rawDesc = "" +
 	"\x05grace\x18\r \x01(\x03R\x05grace\x121\n" +
 	"\x04each\x18\x0e \x01(\v2\x1d.sealane.log.v1.OperationWorkR\x04each\x12\"\n" +
 	"\rdry_run_index\x18\x0f \x01(\x04R\vdryRunIndex\x12\x14\n" +
-	"\x05force\x18\x14 \x01(\bR\x05force\"\xbc\x04\n" +
+	"\x05force\x18\x14 \x01(\bR\x05force\x12\x1b\n" +
+	"\tleave_out\x18\x15 \x01(\tR\bleaveOut\"\xbc\x04\n" +
 	"\x0fOperationTarget\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12:\n" +
 	"\x05state\x18\x02 \x01(\x0e2$.sealane.log.v1.OperationTargetStateR\x05state\x12\x1f\n" +
@@ -1830,8 +1844,7 @@ const file_sealane_log_v1_catalog_operation_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12%\n" +
 	"\x0eexpect_version\x18\x02 \x01(\x04R\rexpectVersion\x122\n" +
 	"\x05state\x18\x03 \x01(\x0e2\x1c.sealane.log.v1.OperationEndR\x05state\x12\x16\n" +
-	"\x06detail\x18\x04 \x01(\tR\x06detail*\xe5\n" +
-	"\n" +
+	"\x06detail\x18\x04 \x01(\tR\x06detail*\x88\v\n" +
 	"\rOperationKind\x12\x1e\n" +
 	"\x1aOPERATION_KIND_UNSPECIFIED\x10\x00\x12\x1b\n" +
 	"\x17OPERATION_KIND_ADD_NODE\x10\x01\x12\x1e\n" +
@@ -1874,7 +1887,8 @@ const file_sealane_log_v1_catalog_operation_proto_rawDesc = "" +
 	" OPERATION_KIND_SUSPEND_NAMESPACE\x10%\x12$\n" +
 	" OPERATION_KIND_RESTORE_NAMESPACE\x10&\x12\x1f\n" +
 	"\x1bOPERATION_KIND_CANCEL_SWEEP\x10'\x12 \n" +
-	"\x1cOPERATION_KIND_RECOVER_SWEEP\x10(*\xf8\x01\n" +
+	"\x1cOPERATION_KIND_RECOVER_SWEEP\x10(\x12!\n" +
+	"\x1dOPERATION_KIND_REPEAT_CHANGES\x10)*\xf8\x01\n" +
 	"\x14OperationTargetState\x12&\n" +
 	"\"OPERATION_TARGET_STATE_UNSPECIFIED\x10\x00\x12\"\n" +
 	"\x1eOPERATION_TARGET_STATE_PENDING\x10\x01\x12#\n" +

@@ -138,7 +138,9 @@ type Submit struct {
 	// From apply version 8: W3C tracestate.
 	TraceState string `protobuf:"bytes,16,opt,name=trace_state,json=traceState,proto3" json:"trace_state,omitempty"`
 	// From apply version 14: the submit is refused once the shard has reached this erasure epoch; 0: no bound.
-	EpochLimit    uint64 `protobuf:"varint,17,opt,name=epoch_limit,json=epochLimit,proto3" json:"epoch_limit,omitempty"`
+	EpochLimit uint64 `protobuf:"varint,17,opt,name=epoch_limit,json=epochLimit,proto3" json:"epoch_limit,omitempty"`
+	// From apply version 15: when a message that a restore has lost was first submitted; 0 for any other.
+	LostAt        int64 `protobuf:"fixed64,18,opt,name=lost_at,json=lostAt,proto3" json:"lost_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -288,6 +290,13 @@ func (x *Submit) GetTraceState() string {
 func (x *Submit) GetEpochLimit() uint64 {
 	if x != nil {
 		return x.EpochLimit
+	}
+	return 0
+}
+
+func (x *Submit) GetLostAt() int64 {
+	if x != nil {
+		return x.LostAt
 	}
 	return 0
 }
@@ -561,7 +570,7 @@ var File_sealane_log_v1_message_proto protoreflect.FileDescriptor
 
 const file_sealane_log_v1_message_proto_rawDesc = "" +
 	"\n" +
-	"\x1csealane/log/v1/message.proto\x12\x0esealane.log.v1\"\xc6\x04\n" +
+	"\x1csealane/log/v1/message.proto\x12\x0esealane.log.v1\"\xdf\x04\n" +
 	"\x06Submit\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12 \n" +
@@ -585,7 +594,8 @@ const file_sealane_log_v1_message_proto_rawDesc = "" +
 	"\vtrace_state\x18\x10 \x01(\tR\n" +
 	"traceState\x12\x1f\n" +
 	"\vepoch_limit\x18\x11 \x01(\x04R\n" +
-	"epochLimit\"5\n" +
+	"epochLimit\x12\x17\n" +
+	"\alost_at\x18\x12 \x01(\x10R\x06lostAt\"5\n" +
 	"\tAttribute\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value\"f\n" +

@@ -50,6 +50,14 @@ func (m *Submit) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.LostAt != 0 {
+		i -= 8
+		binary.LittleEndian.PutUint64(dAtA[i:], uint64(m.LostAt))
+		i--
+		dAtA[i] = 0x1
+		i--
+		dAtA[i] = 0x91
+	}
 	if m.EpochLimit != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.EpochLimit))
 		i--
@@ -298,6 +306,9 @@ func (m *Submit) SizeVT() (n int) {
 	}
 	if m.EpochLimit != 0 {
 		n += 2 + protohelpers.SizeOfVarint(uint64(m.EpochLimit))
+	}
+	if m.LostAt != 0 {
+		n += 10
 	}
 	n += len(m.unknownFields)
 	return n
@@ -839,6 +850,16 @@ func (m *Submit) unmarshalVTUnsafeDepth(dAtA []byte, dEpTh int) error {
 					break
 				}
 			}
+		case 18:
+			if wireType != 1 {
+				return fmt.Errorf("proto: wrong wireType = %d for field LostAt", wireType)
+			}
+			m.LostAt = 0
+			if (iNdEx + 8) > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.LostAt = int64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
+			iNdEx += 8
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

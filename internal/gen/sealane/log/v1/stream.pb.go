@@ -117,17 +117,17 @@ type StreamEntry struct {
 	ExpireAt int64 `protobuf:"varint,13,opt,name=expire_at,json=expireAt,proto3" json:"expire_at,omitempty"`
 	// All versions of its event type, oldest first; empty if the type has no others.
 	Versions []string `protobuf:"bytes,14,rep,name=versions,proto3" json:"versions,omitempty"`
-	// Set in a Relay only: the cluster that this one was restored from may have appended it too.
+	// The cluster that this one was restored from may have appended it too. In a Publish from apply version 15.
 	Repeated bool `protobuf:"varint,15,opt,name=repeated,proto3" json:"repeated,omitempty"`
 	// It is a whole event, and not one entry of a pair. From apply version 15, like the rest.
 	Whole bool `protobuf:"varint,16,opt,name=whole,proto3" json:"whole,omitempty"`
 	// The versions that the payload has, one after another, if it has several; see record.PackParts.
 	Parts []byte `protobuf:"bytes,17,opt,name=parts,proto3" json:"parts,omitempty"`
-	// Set in a Relay only: the event ID that it was given before it had an offset.
+	// The event ID that it was given before it had this offset. In a Publish, that of an event that a restore has lost.
 	Given []byte `protobuf:"bytes,18,opt,name=given,proto3" json:"given,omitempty"`
 	// What it is a copy of; see stream.Originals.
 	Originals []byte `protobuf:"bytes,19,opt,name=originals,proto3" json:"originals,omitempty"`
-	// When the event that it is a copy of was published.
+	// When the event that it is a copy of was published, or a lost event that has no given ID.
 	OriginalAt    int64 `protobuf:"varint,20,opt,name=original_at,json=originalAt,proto3" json:"original_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -1,0 +1,14 @@
+# A cancellation by ID is repeated after the verdict that has made it possible.
+- sign up: {customer: acme}
+- apply: {customer: acme, target: mail, kind: destination, host: a}
+- receiver: {host: a, becomes: hanging}
+- submit: {customer: acme, target: mail, event: e1, type: invoice.paid, user: ann}
+- pause: {customer: acme, target: mail}
+- receiver: {host: a}
+- backup: {}
+- resolve: {customer: acme, target: mail, verdict: not-delivered}
+- cancel: {customer: acme, target: mail, event: e1}
+- resume: {customer: acme, target: mail}
+- restore: {archive: true}
+- repeat changes: {}
+- resume cluster: {}

@@ -1,0 +1,11 @@
+# A cancellation by ID is repeated before the changes that followed it.
+- sign up: {customer: acme}
+- apply: {customer: acme, target: mail, kind: destination, host: a}
+- submit: {customer: acme, target: mail, event: e1, type: invoice.paid, user: ann, delay: 45m}
+- backup: {}
+- cancel: {customer: acme, target: mail, event: e1}
+- close: {customer: acme, target: mail}
+- pause cluster: {}
+- restore: {archive: true}
+- repeat changes: {}
+- resume cluster: {}

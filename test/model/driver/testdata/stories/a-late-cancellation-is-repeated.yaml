@@ -1,0 +1,13 @@
+# A cancellation that came too late still ends the restored message.
+- sign up: {customer: acme}
+- apply: {customer: acme, target: billing, kind: endpoint, host: a}
+- apply: {customer: acme, target: mail, kind: destination, host: a}
+- pause: {customer: acme, target: mail}
+- submit: {customer: acme, target: mail, event: e1, type: invoice.paid, user: ann}
+- backup: {}
+- receiver: {host: a, becomes: refusing}
+- resume: {customer: acme, target: mail}
+- cancel: {customer: acme, target: mail, event: e1}
+- restore: {archive: true}
+- repeat changes: {}
+- resume cluster: {}

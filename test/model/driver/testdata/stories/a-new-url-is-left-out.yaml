@@ -1,0 +1,15 @@
+# A repeated change of a definition brings only its own settings, and not the mistake before it.
+- add version: {}
+- sign up: {customer: acme}
+- apply: {customer: acme, target: billing, kind: endpoint, host: a}
+- backup: {}
+- change url: {by: link, customer: acme, target: billing, host: b}
+- apply: {customer: acme, target: billing, kind: endpoint, host: b, attempts: 2}
+- switch off: {customer: acme, target: billing}
+- rotate secret: {by: link, customer: acme, target: billing}
+- switch on: {customer: acme, target: billing}
+- choose version: {by: link, customer: acme, target: billing, version: 2}
+- restore: {archive: true}
+- repeat changes: {mistake: ChangeURL}
+- resume cluster: {}
+- publish: {customer: acme, event: e9, type: invoice.paid, user: ann, both versions: true}

@@ -1,0 +1,12 @@
+# A disabled endpoint loses no event while the platform has paused it, also from a partition in another shard.
+- sign up: {customer: acme, partitions: 3}
+- apply: {customer: acme, target: billing, kind: endpoint, host: b, disable after: 1s}
+- receiver: {host: b, becomes: failing}
+- publish: {customer: acme, event: e1, type: invoice.paid, user: ann, ordering key: k1}
+- wait: {for: 7s}
+- wait: {for: 192h7m}
+- publish: {customer: acme, event: e2, type: invoice.paid, user: ann, ordering key: k2}
+- pause: {customer: acme, target: billing}
+- wait: {for: 768h7m}
+- wait: {for: 67m}
+- wait: {for: 7s}

@@ -1,0 +1,14 @@
+# A customer's repeated change does not switch on what the platform has switched off.
+- add version: {}
+- sign up: {customer: acme}
+- apply: {customer: acme, target: billing, kind: endpoint, host: a}
+- switch off: {customer: acme, target: billing}
+- backup: {}
+- switch on: {customer: acme, target: billing}
+- switch off: {by: link, customer: acme, target: billing}
+- switch on: {by: link, customer: acme, target: billing}
+- seek: {customer: acme, target: billing}
+- restore: {archive: true}
+- repeat changes: {mistake: SwitchOn}
+- resume cluster: {}
+- publish: {customer: acme, event: e9, type: invoice.paid, user: ann, both versions: true}

@@ -1,0 +1,15 @@
+# A repeated operation selects nothing that was accepted after its first time.
+- sign up: {customer: acme}
+- apply: {customer: acme, target: billing, kind: endpoint, host: a}
+- apply: {customer: acme, target: mail, kind: destination, host: a}
+- backup: {}
+- seek: {customer: acme, target: billing, to end: true}
+- withdraw: {customer: acme, type: invoice.paid}
+- cancel all: {customer: acme, target: billing, include held: true}
+- cancel all: {customer: acme, target: mail}
+- erase: {customer: acme, user: ann}
+- restore: {archive: true}
+- publish: {customer: acme, event: e1, type: invoice.paid, user: ann}
+- submit: {customer: acme, target: mail, event: e2, type: invoice.paid, user: ann}
+- repeat changes: {}
+- resume cluster: {}

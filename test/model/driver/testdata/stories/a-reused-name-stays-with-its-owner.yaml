@@ -1,0 +1,14 @@
+# If a customer's deletion is left out, nothing of the name's next owner reaches it.
+- sign up: {customer: acme}
+- apply: {customer: acme, target: billing, kind: endpoint, host: a}
+- apply: {customer: acme, target: mail, kind: destination, host: a}
+- pause: {customer: acme, target: billing}
+- publish: {customer: acme, event: e1, type: invoice.paid, user: ann}
+- backup: {}
+- delete customer: {customer: acme, now: true}
+- sign up: {customer: acme}
+- apply: {customer: acme, target: billing, kind: endpoint, host: b}
+- restore: {archive: true}
+- repeat changes: {mistake: DeleteCustomer}
+- resume cluster: {}
+- resume: {by: admin, customer: acme, target: billing}

@@ -1,0 +1,12 @@
+# A repeated rotation gives the two secrets that it gave the first time, also across a new cluster key.
+- sign up: {customer: acme}
+- apply: {customer: acme, target: billing, kind: endpoint, host: a}
+- apply: {customer: acme, target: mail, kind: destination, host: a}
+- backup: {}
+- rotate secret: {customer: acme, target: billing}
+- maintain: {work: rotate_keys}
+- rotate secret: {customer: acme, target: billing, force: true}
+- restore: {archive: true}
+- repeat changes: {mistake: RotateSecret}
+- resume cluster: {}
+- publish: {customer: acme, event: e1, type: invoice.paid, user: ann}

@@ -1,0 +1,11 @@
+# An operation is repeated even if it changed nothing the first time.
+- add version: {}
+- sign up: {customer: acme}
+- apply: {customer: acme, target: billing, kind: endpoint, host: a}
+- backup: {}
+- pause: {customer: acme, target: billing}
+- pause: {customer: acme, target: billing}
+- restore: {archive: true}
+- repeat changes: {mistake: Pause}
+- resume cluster: {}
+- publish: {customer: acme, event: e9, type: invoice.paid, user: ann, both versions: true}

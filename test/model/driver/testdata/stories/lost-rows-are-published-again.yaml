@@ -1,0 +1,23 @@
+# After a restore, each lost row arrives under its ID, unless a repeated change stops it.
+- sign up: {customer: acme}
+- apply: {customer: acme, target: billing, kind: endpoint, host: a}
+- apply: {customer: acme, target: mail, kind: destination, host: a}
+- insert: {customer: acme, event: e1, type: invoice.paid, user: ann, ordering key: k1}
+- backup: {}
+- insert: {customer: acme, event: e2, type: invoice.paid, user: ann, ordering key: k1}
+- pause: {customer: acme, target: billing}
+- insert: {customer: acme, event: e3, type: invoice.paid, user: bob}
+- insert: {customer: acme, event: e4, type: invoice.paid, user: ann}
+- insert: {customer: acme, event: e5, type: price.changed, user: ann}
+- insert: {customer: acme, target: mail, event: e6, type: invoice.paid, user: ann, delay: 45m}
+- insert: {customer: acme, target: mail, event: e7, type: invoice.paid, user: ann}
+- erase: {customer: acme, user: bob}
+- cancel: {customer: acme, target: billing, event: e4}
+- withdraw: {customer: acme, type: price.changed}
+- cancel: {customer: acme, target: mail, event: e6}
+- delete: {customer: acme, target: mail}
+- rotate secret: {customer: acme, target: billing}
+- resume: {customer: acme, target: billing}
+- restore: {archive: true}
+- repeat changes: {mistake: Delete}
+- resume cluster: {}
