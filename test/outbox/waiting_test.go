@@ -105,24 +105,34 @@ func TestRowsAreClaimedAsFastAsThereIsRoom(t *testing.T) {
 	}
 }
 
-// Only a try shows this failure.
+// Only a try shows this failure. The backlog arrives after the relay has seen it, because the number of batches that
+// start before the first failure is known depends on the machine's speed.
 func TestABacklogIsNotRewrittenWhileEveryTryFails(t *testing.T) {
 	t.Parallel()
-	f := newFixture(t).startNode()
-	const failingCalls, inFlight = 12, 2500
-	f.fill(2*inFlight, "''")
-	var calls, sent atomic.Int64
+	f := newFixture(t).countUpdates().startNode()
+	const firstRows, backlog, few, failingCalls = 20, 2000, 2, 8
+	f.fill(firstRows, "''")
+	var smallCalls atomic.Int64
+	var recovered atomic.Bool
 	f.startRelay(quickly, func(ctx context.Context, r *publishRequest) (*publishResponse, error) {
-		if calls.Add(1) > failingCalls {
+		if recovered.Load() {
 			return f.client.Streams().PublishBatch(ctx, r)
 		}
-		sent.Add(int64(len(r.Entries)))
+		if len(r.Entries) <= few {
+			smallCalls.Add(1)
+		}
 		return nil, context.DeadlineExceeded
 	})
-	testwait.Until(t, "the end of the outage", func() bool { return calls.Load() > failingCalls })
-	if sent.Load() > inFlight+failingCalls {
-		t.Errorf("%d rows were tried, want only those that were in flight at first, and then one at a time", sent.Load())
+	testwait.Until(t, "a call with few rows", func() bool { return smallCalls.Load() > 0 })
+	f.fill(backlog, "''")
+	end := smallCalls.Load() + failingCalls
+	testwait.Until(t, "more calls with few rows", func() bool { return smallCalls.Load() >= end })
+	written := f.number(fmt.Sprint("SELECT count(*) FROM sealane_outbox WHERE updates > 0 AND seq > ", firstRows))
+	// Up to four batches of first tries are claimed, but not sent yet.
+	if most := few * (int(smallCalls.Load()) + 4); written > most {
+		t.Errorf("%d rows of the backlog were written, want at most %d for each call", written, few)
 	}
+	recovered.Store(true)
 	f.audit()
 }
 
