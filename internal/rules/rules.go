@@ -400,6 +400,15 @@ const (
 
 	// OutagesMakeDeadLetters exports and selects as a dead letter what a destination's lifetime has ended.
 	OutagesMakeDeadLetters Rule = 15
+
+	// DatedKeys stores the idempotency keys of entries by the day of their publish; see record.KeyDay.
+	DatedKeys Rule = 15
+
+	// NamedPins gives each backup a pin of its own, which says when the backup began and ends with it.
+	NamedPins Rule = 15
+
+	// ErasedShards records in which shards an erasure has worked, so that the nodes rewrite only the files of those.
+	ErasedShards Rule = 15
 )
 
 // Has reports whether a Raft group at this version follows the rule.

@@ -128,10 +128,13 @@ type TrimEntries struct {
 	record.Release
 }
 
-// HoldEntries suspends trimming in the partitions with push subscriptions. Shards are backed up one after another, so a
-// restored lane may need entries again that its partition had already relayed. It also suspends EraseDefinitions,
-// and the leader keeps the messages and dead letters that went to a stream.
-type HoldEntries struct{ For time.Duration }
+// HoldEntries pins what a running backup needs. Shards are backed up one after another, so a restored lane may need
+// entries again that its partition has relayed since the backup began. The leader therefore keeps those, and the
+// messages and dead letters that went to a stream meanwhile. The pin also suspends EraseDefinitions.
+type HoldEntries struct {
+	For    time.Duration // from apply version 15, 0 ends the pin
+	Backup uint64        // see record.Pin. From apply version 15.
+}
 
 // NoteConsumers records who is reading from a group.
 type NoteConsumers struct {

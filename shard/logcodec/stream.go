@@ -69,7 +69,8 @@ func streamToLog(c command.Command) (*logv1.Command, error) {
 			Undo:       c.Undo,
 		}}
 	case *command.HoldEntries:
-		m.Kind = &logv1.Command_HoldEntries{HoldEntries: &logv1.HoldEntries{Duration: int64(c.For)}}
+		hold := &logv1.HoldEntries{Duration: int64(c.For), Backup: c.Backup}
+		m.Kind = &logv1.Command_HoldEntries{HoldEntries: hold}
 	case *command.NoteConsumers:
 		m.Kind = &logv1.Command_NoteConsumers{NoteConsumers: consumersToLog(c)}
 	default:
@@ -187,7 +188,7 @@ func (r *streamReader) command(m *logv1.Command) command.Command {
 		}
 	case *logv1.Command_HoldEntries:
 		r.check(known(k.HoldEntries))
-		return &command.HoldEntries{For: duration(k.HoldEntries.Duration)}
+		return &command.HoldEntries{For: duration(k.HoldEntries.Duration), Backup: k.HoldEntries.Backup}
 	case *logv1.Command_NoteConsumers:
 		return r.consumers(k.NoteConsumers)
 	}

@@ -38,7 +38,7 @@ func streamSamples() []command.Command {
 			{Key: part.Key, Seeks: 6, Offset: 7, Following: true, Blocked: "why"},
 		}},
 		&command.TrimEntries{Part: part.Stream(), Revision: 4, Through: 5, Overtake: part.Key},
-		&command.HoldEntries{For: 4},
+		&command.HoldEntries{For: 4, Backup: 5},
 		&command.NoteConsumers{Part: part, Consumers: []uint64{4, 1 << 63}, Calls: []command.ConsumerCall{{Name: "worker", Ago: 3}}},
 	}
 }

@@ -26,6 +26,9 @@ var mayBeIgnored = map[protoreflect.FullName]bool{
 	"sealane.v1.Destination.namespace_creation_id": true,
 	// It is output only, and is in a request only when a status that was read is applied again.
 	"sealane.v1.Subscription.waiting": true,
+	// Without these, retention keeps what a backup needs for two minutes longer.
+	"sealane.v1.BackupRequest.hold_id": true,
+	"sealane.v1.BackupRequest.release": true,
 }
 
 // TestNewFieldsAreListed builds, for each RPC of the last release, one request for each field and enum value that it

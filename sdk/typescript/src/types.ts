@@ -1569,6 +1569,8 @@ export interface Disk {
   full_in?: string;
   /** Its level. */
   level: DiskLevel;
+  /** The size that it needs once the retentions are filled at the present rate, reserve included. What has no retention counts for a year. 0 in a cluster's first hours, and if the stored data is not expected to grow. */
+  needed_bytes: string;
   /** What must be free for new work: min-free-bytes, and what draining the backlog will write. The backlog is counted only once the volume is about half full. */
   reserve_bytes: string;
   /** Its size. */

@@ -581,6 +581,7 @@ export type Disk = {
   free_bytes: string;
   reserve_bytes: string;
   full_in: string;
+  needed_bytes: string;
 };
 export type DiskLevel = "DISK_LEVEL_UNSPECIFIED" | "OK" | "LOW" | "FLOOR" | "EXHAUSTED";
 export type Disposition = "DISPOSITION_UNSPECIFIED" | "OK" | "MESSAGE_RETRIABLE" | "MESSAGE_PERMANENT" | "LANE_UNAVAILABLE" | "LANE_THROTTLED" | "FENCED" | "ADAPTER_BUG";

@@ -504,7 +504,12 @@ type BackupRequest struct {
 	HoldOnly bool `protobuf:"varint,3,opt,name=hold_only,json=holdOnly,proto3" json:"hold_only,omitempty"`
 	// Let the node read the state once instead of twice. If it does so, its header has no digest and only an estimate of
 	// the length, and the complete header follows the data.
-	OnePass       bool `protobuf:"varint,4,opt,name=one_pass,json=onePass,proto3" json:"one_pass,omitempty"`
+	OnePass bool `protobuf:"varint,4,opt,name=one_pass,json=onePass,proto3" json:"one_pass,omitempty"`
+	// A random number that is the same in all calls for one backup, or 0. With it, retention keeps only what this backup
+	// needs, even while backups follow each other closely.
+	HoldId uint64 `protobuf:"fixed64,5,opt,name=hold_id,json=holdId,proto3" json:"hold_id,omitempty"`
+	// With hold_only and hold_id: the backup has ended, and needs nothing any more.
+	Release       bool `protobuf:"varint,6,opt,name=release,proto3" json:"release,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -563,6 +568,20 @@ func (x *BackupRequest) GetHoldOnly() bool {
 func (x *BackupRequest) GetOnePass() bool {
 	if x != nil {
 		return x.OnePass
+	}
+	return false
+}
+
+func (x *BackupRequest) GetHoldId() uint64 {
+	if x != nil {
+		return x.HoldId
+	}
+	return 0
+}
+
+func (x *BackupRequest) GetRelease() bool {
+	if x != nil {
+		return x.Release
 	}
 	return false
 }
@@ -968,12 +987,14 @@ const file_sealane_v1_cluster_calls_proto_rawDesc = "" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\"\\\n" +
 	"\x1aWithdrawInvitationResponse\x12\x1c\n" +
 	"\tunchanged\x18\x01 \x01(\bR\tunchanged\x12 \n" +
-	"\bwarnings\x18\x02 \x03(\tB\x04\x98\xa7&\x01R\bwarnings\"\x96\x01\n" +
+	"\bwarnings\x18\x02 \x03(\tB\x04\x98\xa7&\x01R\bwarnings\"\xc9\x01\n" +
 	"\rBackupRequest\x12\x19\n" +
 	"\x05shard\x18\x01 \x01(\rH\x00R\x05shard\x88\x01\x01\x12(\n" +
 	"\x10bytes_per_second\x18\x02 \x01(\x04R\x0ebytesPerSecond\x12\x1b\n" +
 	"\thold_only\x18\x03 \x01(\bR\bholdOnly\x12\x19\n" +
-	"\bone_pass\x18\x04 \x01(\bR\aonePassB\b\n" +
+	"\bone_pass\x18\x04 \x01(\bR\aonePass\x12\x17\n" +
+	"\ahold_id\x18\x05 \x01(\x06R\x06holdId\x12\x18\n" +
+	"\arelease\x18\x06 \x01(\bR\areleaseB\b\n" +
 	"\x06_shard\"\x89\x01\n" +
 	"\x0eBackupResponse\x12\x1f\n" +
 	"\n" +

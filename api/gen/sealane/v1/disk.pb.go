@@ -134,7 +134,10 @@ type Disk struct {
 	// only once the volume is about half full.
 	ReserveBytes uint64 `protobuf:"varint,4,opt,name=reserve_bytes,json=reserveBytes,proto3" json:"reserve_bytes,omitempty"`
 	// When only the reserve will be left, by the trend of up to six hours; absent unless the free space is shrinking.
-	FullIn        *durationpb.Duration `protobuf:"bytes,5,opt,name=full_in,json=fullIn,proto3" json:"full_in,omitempty"`
+	FullIn *durationpb.Duration `protobuf:"bytes,5,opt,name=full_in,json=fullIn,proto3" json:"full_in,omitempty"`
+	// The size that it needs once the retentions are filled at the present rate, reserve included. What has no retention
+	// counts for a year. 0 in a cluster's first hours, and if the stored data is not expected to grow.
+	NeededBytes   uint64 `protobuf:"varint,6,opt,name=needed_bytes,json=neededBytes,proto3" json:"needed_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -202,6 +205,13 @@ func (x *Disk) GetFullIn() *durationpb.Duration {
 		return x.FullIn
 	}
 	return nil
+}
+
+func (x *Disk) GetNeededBytes() uint64 {
+	if x != nil {
+		return x.NeededBytes
+	}
+	return 0
 }
 
 // What one destination, stream or subscription keeps in one replica of each shard.
@@ -462,7 +472,7 @@ const file_sealane_v1_disk_proto_rawDesc = "" +
 	"\x02OK\x10\x01\x12\a\n" +
 	"\x03LOW\x10\x02\x12\t\n" +
 	"\x05FLOOR\x10\x03\x12\r\n" +
-	"\tEXHAUSTED\x10\x04\"\xd2\x01\n" +
+	"\tEXHAUSTED\x10\x04\"\xf5\x01\n" +
 	"\x04Disk\x121\n" +
 	"\x05level\x18\x01 \x01(\x0e2\x1b.sealane.v1.DiskLevel.ValueR\x05level\x12\x1f\n" +
 	"\vtotal_bytes\x18\x02 \x01(\x04R\n" +
@@ -470,7 +480,8 @@ const file_sealane_v1_disk_proto_rawDesc = "" +
 	"\n" +
 	"free_bytes\x18\x03 \x01(\x04R\tfreeBytes\x12#\n" +
 	"\rreserve_bytes\x18\x04 \x01(\x04R\freserveBytes\x122\n" +
-	"\afull_in\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\x06fullIn\"\x98\x01\n" +
+	"\afull_in\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\x06fullIn\x12!\n" +
+	"\fneeded_bytes\x18\x06 \x01(\x04R\vneededBytes\"\x98\x01\n" +
 	"\fStoredObject\x12\"\n" +
 	"\tnamespace\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\tnamespace\x12\x18\n" +
 	"\x04kind\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\x04kind\x12\x18\n" +

@@ -1545,6 +1545,8 @@ class Disk(TypedDict):
     """When only the reserve will be left, by the trend of up to six hours; absent unless the free space is shrinking."""
     level: DiskLevel
     """Its level."""
+    needed_bytes: str
+    """The size that it needs once the retentions are filled at the present rate, reserve included. What has no retention counts for a year. 0 in a cluster's first hours, and if the stored data is not expected to grow."""
     reserve_bytes: str
     """What must be free for new work: min-free-bytes, and what draining the backlog will write. The backlog is counted only once the volume is about half full."""
     total_bytes: str

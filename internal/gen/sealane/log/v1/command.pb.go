@@ -545,7 +545,7 @@ type Command_TrimEntries struct {
 }
 
 type Command_HoldEntries struct {
-	// Suspends trimming during a backup.
+	// Keeps what a running backup needs.
 	HoldEntries *HoldEntries `protobuf:"bytes,23,opt,name=hold_entries,json=holdEntries,proto3,oneof"`
 }
 

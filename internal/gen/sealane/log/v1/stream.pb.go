@@ -1167,11 +1167,13 @@ func (x *TrimEntries) GetExpand() []byte {
 	return nil
 }
 
-// Suspends trimming during a backup.
+// Keeps what a running backup needs from being removed.
 type HoldEntries struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// How long to suspend it, from now.
-	Duration      int64 `protobuf:"varint,1,opt,name=duration,proto3" json:"duration,omitempty"`
+	// For how long, from now. From apply version 15, 0 ends the backup's pin.
+	Duration int64 `protobuf:"varint,1,opt,name=duration,proto3" json:"duration,omitempty"`
+	// The backup's ID, or 0. From apply version 15.
+	Backup        uint64 `protobuf:"fixed64,2,opt,name=backup,proto3" json:"backup,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1209,6 +1211,13 @@ func (*HoldEntries) Descriptor() ([]byte, []int) {
 func (x *HoldEntries) GetDuration() int64 {
 	if x != nil {
 		return x.Duration
+	}
+	return 0
+}
+
+func (x *HoldEntries) GetBackup() uint64 {
+	if x != nil {
+		return x.Backup
 	}
 	return 0
 }
@@ -1617,9 +1626,10 @@ const file_sealane_log_v1_stream_proto_rawDesc = "" +
 	"\x06unused\x18\x06 \x01(\fR\x06unused\x12!\n" +
 	"\funused_after\x18\a \x01(\x04R\vunusedAfter\x12\x12\n" +
 	"\x04free\x18\b \x01(\x04R\x04free\x12\x16\n" +
-	"\x06expand\x18\t \x01(\fR\x06expand\")\n" +
+	"\x06expand\x18\t \x01(\fR\x06expand\"A\n" +
 	"\vHoldEntries\x12\x1a\n" +
-	"\bduration\x18\x01 \x01(\x03R\bduration\"\x8b\x01\n" +
+	"\bduration\x18\x01 \x01(\x03R\bduration\x12\x16\n" +
+	"\x06backup\x18\x02 \x01(\x06R\x06backup\"\x8b\x01\n" +
 	"\rNoteConsumers\x12(\n" +
 	"\x04part\x18\x01 \x01(\v2\x14.sealane.log.v1.PartR\x04part\x12\x1c\n" +
 	"\tconsumers\x18\x02 \x03(\x06R\tconsumers\x122\n" +

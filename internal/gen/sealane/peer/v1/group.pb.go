@@ -724,6 +724,8 @@ type GroupReport struct {
 	Counts *MessageCounts `protobuf:"bytes,16,opt,name=counts,proto3" json:"counts,omitempty"`
 	// Bytes of state that this process has hashed for digest marks.
 	DigestBytes *uint64 `protobuf:"varint,24,opt,name=digest_bytes,json=digestBytes,proto3,oneof" json:"digest_bytes,omitempty"`
+	// About how much disk space the replica's state takes. Releases up to 0.14 do not say.
+	StateBytes uint64 `protobuf:"varint,25,opt,name=state_bytes,json=stateBytes,proto3" json:"state_bytes,omitempty"`
 	// The replica IDs that could not catch up, because this leader had no room to keep the log for them.
 	Outrun []string `protobuf:"bytes,17,rep,name=outrun,proto3" json:"outrun,omitempty"`
 	// Bytes that have arrived of a state that this replica is receiving.
@@ -881,6 +883,13 @@ func (x *GroupReport) GetCounts() *MessageCounts {
 func (x *GroupReport) GetDigestBytes() uint64 {
 	if x != nil && x.DigestBytes != nil {
 		return *x.DigestBytes
+	}
+	return 0
+}
+
+func (x *GroupReport) GetStateBytes() uint64 {
+	if x != nil {
+		return x.StateBytes
 	}
 	return 0
 }
@@ -1392,8 +1401,10 @@ type DiskReport struct {
 	FullInSeconds *uint64 `protobuf:"varint,4,opt,name=full_in_seconds,json=fullInSeconds,proto3,oneof" json:"full_in_seconds,omitempty"`
 	// The namespaces whose new messages it refuses to leave room for the others.
 	RefusedNamespaces []string `protobuf:"bytes,5,rep,name=refused_namespaces,json=refusedNamespaces,proto3" json:"refused_namespaces,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// The size that the volume needs at the present rate and retentions; 0 if the stored data is not expected to grow.
+	NeededBytes   uint64 `protobuf:"varint,6,opt,name=needed_bytes,json=neededBytes,proto3" json:"needed_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DiskReport) Reset() {
@@ -1459,6 +1470,13 @@ func (x *DiskReport) GetRefusedNamespaces() []string {
 		return x.RefusedNamespaces
 	}
 	return nil
+}
+
+func (x *DiskReport) GetNeededBytes() uint64 {
+	if x != nil {
+		return x.NeededBytes
+	}
+	return 0
 }
 
 // A committed log entry at which a shard's replica has stopped, because it cannot apply the entry.
@@ -1588,7 +1606,7 @@ const file_sealane_peer_v1_group_proto_rawDesc = "" +
 	"\aContact\x12\x18\n" +
 	"\areplica\x18\x01 \x01(\tR\areplica\x12\x1a\n" +
 	"\banswered\x18\x02 \x01(\bR\banswered\x12#\n" +
-	"\rsilent_millis\x18\x03 \x01(\x04R\fsilentMillis\"\xba\x06\n" +
+	"\rsilent_millis\x18\x03 \x01(\x04R\fsilentMillis\"\xdb\x06\n" +
 	"\vGroupReport\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x16\n" +
@@ -1609,7 +1627,9 @@ const file_sealane_peer_v1_group_proto_rawDesc = "" +
 	"\vfirst_index\x18\x0f \x01(\x04R\n" +
 	"firstIndex\x126\n" +
 	"\x06counts\x18\x10 \x01(\v2\x1e.sealane.peer.v1.MessageCountsR\x06counts\x12&\n" +
-	"\fdigest_bytes\x18\x18 \x01(\x04H\x00R\vdigestBytes\x88\x01\x01\x12\x16\n" +
+	"\fdigest_bytes\x18\x18 \x01(\x04H\x00R\vdigestBytes\x88\x01\x01\x12\x1f\n" +
+	"\vstate_bytes\x18\x19 \x01(\x04R\n" +
+	"stateBytes\x12\x16\n" +
 	"\x06outrun\x18\x11 \x03(\tR\x06outrun\x12%\n" +
 	"\x0ereceived_bytes\x18\x12 \x01(\x04R\rreceivedBytes\x12%\n" +
 	"\x0eexpected_bytes\x18\x13 \x01(\x04R\rexpectedBytes\x12?\n" +
@@ -1669,7 +1689,7 @@ const file_sealane_peer_v1_group_proto_rawDesc = "" +
 	"\vno_majority\x18\x05 \x01(\bR\n" +
 	"noMajority\x12\x16\n" +
 	"\x06missed\x18\x06 \x03(\tR\x06missed\x12\x16\n" +
-	"\x06digest\x18\a \x01(\fR\x06digest\"\xd8\x01\n" +
+	"\x06digest\x18\a \x01(\fR\x06digest\"\xfb\x01\n" +
 	"\n" +
 	"DiskReport\x12\x14\n" +
 	"\x05level\x18\x01 \x01(\rR\x05level\x12\x1f\n" +
@@ -1677,7 +1697,8 @@ const file_sealane_peer_v1_group_proto_rawDesc = "" +
 	"totalBytes\x12#\n" +
 	"\rreserve_bytes\x18\x03 \x01(\x04R\freserveBytes\x12+\n" +
 	"\x0ffull_in_seconds\x18\x04 \x01(\x04H\x00R\rfullInSeconds\x88\x01\x01\x12-\n" +
-	"\x12refused_namespaces\x18\x05 \x03(\tR\x11refusedNamespacesB\x12\n" +
+	"\x12refused_namespaces\x18\x05 \x03(\tR\x11refusedNamespaces\x12!\n" +
+	"\fneeded_bytes\x18\x06 \x01(\x04R\vneededBytesB\x12\n" +
 	"\x10_full_in_seconds\"\x89\x01\n" +
 	"\vFailedEntry\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x14\n" +
