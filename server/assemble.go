@@ -185,7 +185,7 @@ func (n *Node) startServices() *frontend.Services {
 		Control:      control,
 		Stream:       streamService{logs, n.ingest.Publisher()},
 		Subscription: subscriptionService{subscriptions, consumers},
-		Cluster:      clusterapi.New(n.cfg, n.groups, n.definitions, n.reader, n.surveyor, n.meter, n.gate),
+		Cluster:      clusterapi.New(n.cfg, n.groups, n.definitions, n.reader, n.surveyor, n.meter, n.gate, n.upgrader),
 		SignIn:       &signin.Service{Security: n.security},
 		Filter:       &hide.Filter{Catalog: n.groups.ControlState, Keys: n.installer.Keys},
 		OverQuota:    n.intake.Refusal,

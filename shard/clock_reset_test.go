@@ -51,7 +51,7 @@ func (s aheadShard) reset() {
 	}
 }
 
-func (s aheadShard) want(what string, got, want any) {
+func (s *streamShard) want(what string, got, want any) {
 	s.t.Helper()
 	if fmt.Sprint(got) != fmt.Sprint(want) {
 		s.t.Fatalf("%s: %v, want %v", what, got, want)

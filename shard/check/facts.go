@@ -24,10 +24,11 @@ func dedupNames(key []byte, id record.MessageID) fact { return newFact(record.Ke
 
 // entryDedupNames is the fact that an idempotency record of a partition names an offset.
 func entryDedupNames(key []byte, offset uint64) fact {
-	return newFact(record.KeyEntryDedup, key, record.NewKey(0).U64(offset))
+	return newFact(key[0], key, record.NewKey(0).U64(offset))
 }
 
-// entryHasKey is the fact that a stored entry matches an idempotency record.
+// entryHasKey is the fact that a stored entry matches an idempotency record. Whatever the record's table, key has the
+// undated form.
 func entryHasKey(key []byte, first *record.Published) fact {
 	fields := record.NewKey(0).U64(first.Offset).Time(first.Until)
 	for _, f := range first.Fingerprints {
@@ -77,7 +78,7 @@ func factsOf(k, v []byte, holds func(fact)) {
 		if id, _, err := record.DecodeDedup(v); err == nil {
 			holds(dedupNames(k, id))
 		}
-	case record.KeyEntryDedup:
+	case record.KeyEntryDedup, record.KeyDatedDedup:
 		if first, err := record.DecodePublished(v); err == nil {
 			holds(entryDedupNames(k, first.Offset))
 		}
@@ -127,6 +128,6 @@ func entryFacts(k, v []byte, holds func(fact)) {
 			Until:        e.KeyUntil,
 			Fingerprints: streams.EntryFingerprints(e),
 		}
-		holds(entryHasKey(streams.EntryDedupKey(p, e), &first))
+		holds(entryHasKey(record.Undated.Key(p, nil, e), &first))
 	}
 }

@@ -14,15 +14,20 @@ import (
 // streamTotals counts the records that belong to some partition. A stored record beyond these belongs to none.
 type streamTotals struct {
 	entries, payloads, cursors uint64
-	keys                       uint64 // idempotency keys of entries
+	keys, datedKeys            uint64 // idempotency keys of entries
 	keptKeys                   uint64 // idempotency keys that are listed for later removal
 	runs                       uint64 // lists of retained entries
 	moved                      uint64 // moved payloads
+
+	days []record.KeyDay // the shard's tables of idempotency keys
 }
 
 // streams recounts each partition, and checks its cursors and the index of messages by entry.
 func (c *checker) streams() {
 	var totals streamTotals
+	var err error
+	totals.days, err = record.KeyDays(c.r)
+	c.fail(err)
 	ids := map[uint32]bool{}
 	c.fail(query.ScanPartitions(c.r, func(p *record.Partition) (bool, error) {
 		if ids[p.ID] {
@@ -145,32 +150,46 @@ func (c *checker) retained(p *record.Partition, totals *streamTotals, labels uin
 // entryKeys checks and counts a partition's idempotency keys. Each must go with its entry, or be listed for later
 // removal.
 func (c *checker) entryKeys(p *record.Partition, totals *streamTotals) {
-	prefix := record.KeyInPartition(p, nil, record.KeyEntryDedup)
-	c.scan(prefix, func(k, v []byte) {
-		totals.keys++
-		first, err := record.DecodePublished(v)
-		if c.fail(err) {
-			return
+	for _, day := range totals.days {
+		count := &totals.datedKeys
+		if day == record.Undated {
+			count = &totals.keys
 		}
-		keptKey := record.KeyInPartition(p, nil, record.KeyKeptEntryKey).Time(first.Until).U64(first.Offset)
-		owned := entryHasKey(k, first)
-		if first.Offset <= p.Trimmed || bytes.HasPrefix(k, streams.HiddenKeyPrefix(p)) {
-			owned = keyIsKept(keptKey, k)
-		}
-		c.expect(owned, func() { c.keyOwner(p, k, keptKey, first) })
-	})
+		c.scan(day.Prefix(p, nil), func(k, v []byte) {
+			*count++
+			if first, err := record.DecodePublished(v); !c.fail(err) {
+				c.entryKey(p, day, k, first)
+			}
+		})
+	}
 	c.fail(query.ScanKeptKeys(p, c.r, policy.MaxTime, func(until policy.Time, _, key []byte) (bool, error) {
 		totals.keptKeys++
 		if until < c.now || p.Deleted {
 			return true, nil
 		}
-		c.expect(newFact(record.KeyEntryDedup, key), func() {
+		c.expect(keyExists(key), func() {
 			if !c.exists(key) {
 				c.report("%v: the idempotency key %x of a trimmed entry is not remembered", p.Part, key)
 			}
 		})
 		return true, c.err
 	}))
+}
+
+// entryKey checks that an idempotency key is in the table where a publish looks for it, and has an owner.
+func (c *checker) entryKey(p *record.Partition, day record.KeyDay, k []byte, first *record.Published) {
+	hidden := bytes.HasPrefix(k, streams.HiddenKeyPrefix(p))
+	times := &record.StreamEntry{Offset: first.Offset, At: first.At, KeyUntil: first.Until}
+	overlooked := day == record.Undated && p.FirstRecorded != 0 && first.Until > p.UndatedUntil
+	if !hidden && (day != record.KeyDayOf(p, times) || overlooked) {
+		c.report("%v: a publish would not find the idempotency key %x of entry %d", p.Part, k, first.Offset)
+	}
+	keptKey := record.KeyInPartition(p, nil, record.KeyKeptEntryKey).Time(first.Until).U64(first.Offset)
+	owned := keyIsKept(keptKey, k)
+	if first.Offset > p.Trimmed && !hidden {
+		owned = entryHasKey(record.WithoutDay(k), first)
+	}
+	c.expect(owned, func() { c.keyOwner(p, k, keptKey, first) })
 }
 
 // keyOwner checks that an idempotency key is that of its entry, or is listed under keptKey.
@@ -181,7 +200,7 @@ func (c *checker) keyOwner(p *record.Partition, k, keptKey []byte, first *record
 	}
 	e := c.read(query.StoredEntry(p, c.r, first.Offset))
 	if e != nil && e.KeyUntil == first.Until && streams.EntryFingerprints(e) == first.Fingerprints {
-		owner = streams.EntryDedupKey(p, e)
+		owner = record.EntryDedupKey(p, e)
 	}
 	if !bytes.Equal(owner, k) {
 		c.report("%v: idempotency key %x is not that of entry %d", p.Part, k, first.Offset)
@@ -194,7 +213,7 @@ func (c *checker) entry(p *record.Partition, e *record.StreamEntry) {
 	if e.IdempotencyKey == "" || e.KeyUntil < c.now || p.Deleted {
 		return
 	}
-	key := streams.EntryDedupKey(p, e)
+	key := record.EntryDedupKey(p, e)
 	c.expect(entryDedupNames(key, e.Offset), func() {
 		first := c.read(record.GetRecord(c.r, key, record.DecodePublished))
 		if first == nil || first.Offset != e.Offset {
@@ -225,6 +244,7 @@ func (c *checker) compareTotals(totals *streamTotals) {
 		want uint64
 	}{
 		{"idempotency keys of entries", record.KeyEntryDedup, totals.keys},
+		{"dated idempotency keys of entries", record.KeyDatedDedup, totals.datedKeys},
 		{"keys of trimmed entries", record.KeyKeptEntryKey, totals.keptKeys},
 		{"lists of retained entries", record.KeyRetainedRun, totals.runs},
 		{"moved payloads", record.KeyMovedPayload, totals.moved},

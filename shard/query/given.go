@@ -64,7 +64,10 @@ type PublishOfKey struct {
 }
 
 // HolderOfKey finds the holder of an idempotency key. The window of a delayed publish does not end while it waits.
-func HolderOfKey(r record.Reader, name record.Part, orderingKey, key string) (h PublishOfKey, err error) {
+// An appended event is found only by a key that is unexpired at a time, unless that is 0.
+func HolderOfKey(
+	r record.Reader, name record.Part, orderingKey, key string, liveAt policy.Time,
+) (h PublishOfKey, err error) {
 	b, held, err := r.Get(record.DedupKey(nil, name.Namespace, name.Key, orderingKey, key))
 	if err != nil {
 		return h, err
@@ -84,8 +87,16 @@ func HolderOfKey(r record.Reader, name record.Part, orderingKey, key string) (h 
 	if err != nil {
 		return h, err
 	}
-	entryKey := record.KeyInPartition(p, nil, record.KeyEntryDedup).Text(orderingKey).Text(key)
-	first, err := record.GetRecord(r, entryKey, record.DecodePublished)
+	meta, err := record.ReadMeta(r)
+	if err != nil {
+		return h, err
+	}
+	var first *record.Published
+	if e := (&record.StreamEntry{OrderingKey: orderingKey, IdempotencyKey: key}); liveAt == 0 {
+		first, err = record.LastUseOfKey(r, p, e)
+	} else {
+		first, err = record.LiveKey(r, nil, p, e, &meta.Reset, liveAt)
+	}
 	if first != nil {
 		h.Appended = first.EventID(name)
 		h.Until = first.Until

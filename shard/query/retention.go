@@ -19,6 +19,7 @@ type TrimPlan struct {
 	Due     bool        // TrimEntries would remove something
 	Wake    policy.Time // when time alone makes something due
 	Oldest  string      // the key of a subscription that still needs the entry after Through
+	Floor   uint64      // every subscription has passed the entries through this offset
 
 	MaxAge      time.Duration
 	TrimSettled bool // a publish may trim by itself

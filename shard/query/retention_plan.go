@@ -11,12 +11,20 @@ import (
 
 // PlanTrim applies the retention rules to at most limit of a partition's oldest entries. r must be a snapshot.
 func PlanTrim(r record.Reader, p *record.Partition, now policy.Time, limit uint64) (TrimPlan, error) {
-	return PlanSparingTrim(r, p, now, limit, 0)
+	return PlanLeadersTrim(r, p, now, limit, Leeway{})
 }
 
-// PlanSparingTrim is PlanTrim, but before spareUntil it removes only entries that every subscription has settled.
-func PlanSparingTrim(
-	r record.Reader, p *record.Partition, now policy.Time, limit uint64, spareUntil policy.Time,
+// Leeway is what only a partition's leader knows about a trim.
+type Leeway struct {
+	// Before SpareUntil, only entries go that every subscription has settled.
+	SpareUntil policy.Time
+	// No running backup needs the entries through Unpinned.
+	Unpinned uint64
+}
+
+// PlanLeadersTrim is PlanTrim with the leader's knowledge.
+func PlanLeadersTrim(
+	r record.Reader, p *record.Partition, now policy.Time, limit uint64, leeway Leeway,
 ) (plan TrimPlan, err error) {
 	plan = TrimPlan{
 		TrimEntries: command.TrimEntries{Part: p.Part, Revision: p.Revision, Through: p.Trimmed},
@@ -29,7 +37,8 @@ func PlanSparingTrim(
 	if err != nil {
 		return plan, err
 	}
-	if err := chooseTrim(&plan, r, p, now, min(p.Head, p.Forward(p.Trimmed, limit)), spareUntil); err != nil {
+	most := min(p.Head, p.Forward(p.Trimmed, limit))
+	if err := chooseTrim(&plan, r, p, now, most, leeway.SpareUntil); err != nil {
 		return plan, err
 	}
 	if p.Deleted {
@@ -43,10 +52,10 @@ func PlanSparingTrim(
 	if err != nil {
 		return plan, err
 	}
-	if plan.Readers.Pushes > 0 && held > now {
-		plan.Through = p.Trimmed
+	if plan.Readers.Pushes > 0 && held > now && leeway.Unpinned < max(plan.Through, 1) {
+		plan.Through = max(p.Trimmed, p.Back(leeway.Unpinned, 0))
 		plan.Wake = min(plan.Wake, held)
-		plan.Aged = false
+		plan.Aged = plan.Aged && plan.Through > p.Trimmed
 		plan.OvertakeAll = false
 	}
 	plan.Due = plan.Through > p.Trimmed || plan.Wake <= now
@@ -68,6 +77,7 @@ func chooseTrim(
 	}
 	maxlen := n.Readers.Maxlen(s)
 	plan.Readers = n.Readers
+	plan.Floor = n.Floor
 	plan.TooLong = maxlen > 0 && p.Len() > maxlen
 	plan.MaxAge = s.MaxAge
 	plan.TrimSettled = s.TrimSettled

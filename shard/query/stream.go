@@ -110,15 +110,10 @@ func EntryMessage(r record.Reader, k, v []byte) (*record.Message, error) {
 	return m, err
 }
 
-// PinnedUntil returns when the pin of HoldEntries ends, or 0 if there never was one.
+// PinnedUntil returns when the last pin of HoldEntries ends, or 0.
 func PinnedUntil(r record.Reader) (policy.Time, error) {
-	b, ok, err := r.Get(record.NewKey(record.KeyEntryPin))
-	if err != nil || !ok {
-		return 0, err
-	}
-	d := record.OpenRecord("entry hold", b)
-	until := d.Time()
-	return until, d.Finish()
+	pins, err := record.GetPins(r)
+	return pins.Until(), err
 }
 
 // RestoredSinceSeek reports whether the partition was restored, and no seek has moved the cursor since.

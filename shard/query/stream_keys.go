@@ -16,26 +16,42 @@ type KeySearch struct {
 	Found  []stream.EventID
 }
 
-// In searches a partition until the budget is used. An event without an ordering key takes one read. The others take a
-// scan, because their records are sorted by ordering key.
+// In searches a partition until the budget is used. An event without an ordering key takes one read for each day. The
+// others take a scan, because their records are sorted by ordering key.
 func (s *KeySearch) In(r record.Reader, p *record.Partition) error {
-	key := func() record.KeyBuilder { return record.KeyInPartition(p, nil, record.KeyEntryDedup) }
+	days, err := record.KeyDays(r)
+	if err != nil {
+		return err
+	}
 	after := s.Cursor
 	s.Cursor = nil
-	if len(after) == 0 {
-		value, ok, err := r.Get(key().Text("").Text(s.Key))
-		if err == nil && ok {
-			err = s.add(r, p, value)
+	for _, day := range days {
+		if len(after) == 0 {
+			value, ok, err := r.Get(day.Key(p, nil, &record.StreamEntry{IdempotencyKey: s.Key}))
+			if err == nil && ok {
+				err = s.add(r, p, value)
+			}
+			if err != nil {
+				return err
+			}
 		}
-		if err != nil {
-			return err
+		if s.Cursor == nil {
+			if err := s.scan(r, p, day, after); err != nil {
+				return err
+			}
 		}
 	}
-	lower, upper := KeyFrom(record.PrefixEnd(key().Text("")), after), record.PrefixEnd(key())
+	return nil
+}
+
+// scan searches the records with an ordering key in one table, from a cursor on.
+func (s *KeySearch) scan(r record.Reader, p *record.Partition, day record.KeyDay, after []byte) error {
+	prefix := day.Prefix(p, nil)
+	lower, upper := KeyFrom(record.PrefixEnd(day.Prefix(p, nil).Text("")), after), record.PrefixEnd(prefix)
 	if bytes.Compare(lower, upper) >= 0 {
 		return nil
 	}
-	prefixLen, wanted := len(key()), record.NewKey(0).Text(s.Key)[1:]
+	prefixLen, wanted := len(prefix), record.NewKey(0).Text(s.Key)[1:]
 	return r.Scan(lower, upper, false, func(k, v []byte) (more bool, err error) {
 		if rest := k[prefixLen:]; len(rest) >= 2 {
 			orderingKeyEnd := 2 + int(rest[0])<<8 + int(rest[1])

@@ -221,6 +221,8 @@ const (
 	tagWalk             fieldTag = 248 // OperationRecord
 	tagWalkDone         fieldTag = 249 // OperationRecord
 	tagLastExpiring     fieldTag = 250 // Partition
+	tagUndatedUntil     fieldTag = 251 // Partition
+	tagPins             fieldTag = 252 // Pins
 )
 
 // Optional adds a field at the current position, unless its value is empty.

@@ -53,11 +53,11 @@ const (
 	KeyEntry            byte = 0x20 // partition id, offset -> StreamEntry
 	KeyEntryPayload     byte = 0x21 // partition id, offset -> payload bytes
 	KeyEntryDedup       byte = 0x22 // partition id, ordering key, idempotency key -> Published
-	KeyKeptEntryKey     byte = 0x23 // partition id, expiry, offset -> the KeyEntryDedup key of a trimmed entry
+	KeyKeptEntryKey     byte = 0x23 // partition id, expiry, offset -> the dedup record's key of a trimmed entry
 	KeyEntryMessage     byte = 0x24 // namespace, stream, partition, offset, local id -> nothing; see GivenMessageKey
 	KeyGroupLane        byte = 0x25 // namespace, stream, lane -> nothing
 	KeyRelayMark        byte = 0x26 // lane, subscription, partition -> RelayMark
-	KeyEntryPin         byte = 0x27 // -> until when a backup suspends trimming
+	KeyEntryPin         byte = 0x27 // -> Pins
 	KeyMessageByKey     byte = 0x28 // lane, idempotency key, local id -> nothing
 	KeyLeaseRecord      byte = 0x29 // lane, record id -> LeaseRecord
 	KeyOpenLease        byte = 0x2a // lane, consumer, local id, generation -> nothing
@@ -69,6 +69,7 @@ const (
 	KeyCursorSpans      byte = 0x30 // as KeyCursor -> Spans
 	KeyLaneSpans        byte = 0x31 // as KeyRelayMark -> Spans
 	KeyFate             byte = 0x32 // lane, subscription, partition, offset -> Fate
+	KeyDatedDedup       byte = 0x33 // day, then as KeyEntryDedup -> Published
 	KeyByAge            byte = 0x38 // lane, list, since, local id, generation -> nothing
 	KeyHealthDue        byte = 0x4a // time, lane -> nothing
 	KeyRecover          byte = 0x4e // namespace, destination -> RecoverMark
@@ -82,7 +83,7 @@ const (
 
 // NewKinds are the first bytes of keys that are nearly always looked up before they are first written: unused
 // idempotency keys and message IDs. A store may keep a filter that proves their absence.
-func NewKinds() []byte { return []byte{KeyDedup, KeyMessage, KeyEntryDedup} }
+func NewKinds() []byte { return []byte{KeyDedup, KeyMessage, KeyEntryDedup, KeyDatedDedup} }
 
 // HotKinds are the first bytes of the keys that are read again soon after they were written, on the way from submit to
 // outcome: a store may keep their newest values in memory.

@@ -54,7 +54,8 @@ type Partition struct {
 	// ReadThrough is the offset through which deleted subscriptions have read every entry. From apply version 14.
 	ReadThrough uint64
 
-	HiddenUntil policy.Time // when the last idempotency key of an erased entry expires
+	HiddenUntil  policy.Time // when the last idempotency key of an erased entry expires
+	UndatedUntil policy.Time // once FirstRecorded is set, no Undated idempotency key expires later
 
 	ID     uint32 // stands for the partition in the keys of its entries
 	Shared uint64 // no group has made a message that shares the payload of a later entry
@@ -78,7 +79,7 @@ type Partition struct {
 	Delays, Paired bool
 	HasCopies      bool // set by the first entry with Originals
 
-	FirstRecorded uint64 // the first offset of apply version 15, from which Spans tell what was given; or 0
+	FirstRecorded uint64 // the first offset of apply version 15, from which Spans and dated keys exist; or 0
 	LastExpiring  uint64 // the newest offset from FirstRecorded on whose entry has an expire_at; or 0
 
 	Departed []Departure  // oldest first
@@ -132,6 +133,7 @@ func EncodePartition(space []byte, p *Partition) []byte {
 	e.optionalBool(tagHasCopies, p.HasCopies)
 	e.optionalUint(tagFirstRecorded, p.FirstRecorded)
 	e.optionalUint(tagLastExpiring, p.LastExpiring)
+	e.optionalUint(tagUndatedUntil, uint64(p.UndatedUntil))
 	return e.B
 }
 
@@ -181,6 +183,7 @@ func DecodePartitionInto(p *Partition, b []byte) error {
 	p.HasCopies = d.optionalBool(tagHasCopies)
 	p.FirstRecorded = d.optionalUint(tagFirstRecorded, maxUint64)
 	p.LastExpiring = d.optionalUint(tagLastExpiring, maxUint64)
+	p.UndatedUntil = policy.Time(d.optionalUint(tagUndatedUntil, uint64(policy.MaxTime)))
 	return d.Finish()
 }
 

@@ -10,7 +10,8 @@ import (
 )
 
 const (
-	renewEvery = 20 * time.Second
+	renewEvery    = 20 * time.Second
+	releaseWithin = 2 * time.Second
 	// pinLasts is how long a renewal is certain to keep the shards' retention from removing records. A node asks the
 	// shards for 120 s, but skips a renewal that follows another within 15 s. That leaves 105 s, rounded down here.
 	pinLasts = 100 * time.Second
@@ -24,6 +25,8 @@ var errPinLapsed = errors.New("the cluster was out of reach for too long to keep
 // other. A node renews the pin while it sends a state, but storing that state may take minutes longer, so the backup
 // renews it too.
 type pin struct {
+	id uint64 // BackupRequest.HoldId
+
 	mu     sync.Mutex
 	since  time.Time // when the last successful renewal was requested
 	lapsed bool
@@ -34,11 +37,19 @@ func (h *pin) renew(ctx context.Context, source Exporter) {
 	ctx, cancel := context.WithTimeout(ctx, renewEvery)
 	defer cancel()
 	asked := time.Now()
-	err := source(ctx, &sealanev1.BackupRequest{HoldOnly: true}, func(*sealanev1.BackupResponse) error { return nil })
-	if err == nil {
+	if source(ctx, &sealanev1.BackupRequest{HoldOnly: true, HoldId: h.id}, noResponse) == nil {
 		h.renewed(asked)
 	}
 }
+
+// release ends the pin. If that fails, the pin runs out by itself.
+func (h *pin) release(ctx context.Context, source Exporter) {
+	ctx, cancel := context.WithTimeout(ctx, releaseWithin)
+	defer cancel()
+	_ = source(ctx, &sealanev1.BackupRequest{HoldOnly: true, HoldId: h.id, Release: true}, noResponse)
+}
+
+func noResponse(*sealanev1.BackupResponse) error { return nil }
 
 // renewed records a successful renewal that was requested at the given time. If the previous renewal is older than
 // pinLasts, it marks the pin as lapsed.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"math/rand/v2"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -126,6 +127,7 @@ type taking struct {
 }
 
 func (t *taking) run(ctx context.Context) (*Manifest, error) {
+	t.pin.id = rand.Uint64()
 	stopRenewing := wait.Repeat(ctx, renewEvery, func(ctx context.Context) { t.pin.renew(ctx, t.source) })
 	defer stopRenewing()
 	err := t.states(ctx)
@@ -139,6 +141,8 @@ func (t *taking) run(ctx context.Context) (*Manifest, error) {
 	if err := cmp.Or(err, ctx.Err()); err != nil {
 		return nil, err
 	}
+	stopRenewing()
+	t.pin.release(ctx, t.source) // not after an error, which must not wait for a cluster that does not answer
 	t.w.manifest.KeyInDataDir = t.KeyInDataDir != nil && t.KeyInDataDir()
 	return t.w.finish(ctx, time.Now())
 }
@@ -208,7 +212,7 @@ func (t *taking) read(ctx context.Context, group uint32, shard *uint32, within t
 	defer timeout.Stop()
 	p := Progress{File: fileOf(group)}
 	asked := time.Now()
-	request := &sealanev1.BackupRequest{Shard: shard, BytesPerSecond: t.BytesPerSecond, OnePass: true}
+	request := &sealanev1.BackupRequest{Shard: shard, BytesPerSecond: t.BytesPerSecond, OnePass: true, HoldId: t.pin.id}
 	stall := time.AfterFunc(math.MaxInt64, func() { cancel(errStalled) })
 	defer stall.Stop()
 	hasHeader := false

@@ -36,6 +36,7 @@ type trimmer struct {
 	notBefore time.Time // earliest time at which the next trim may be planned
 	last      lastTrim
 	drops     drops
+	passed    passedEntries
 }
 
 // trimPlan is a query.TrimPlan together with the data that the leader read from the same snapshot.
@@ -120,7 +121,14 @@ func (w *worker) plan(now, spareUntil policy.Time) (*trimPlan, error) {
 	if p == nil || err != nil {
 		return plan, err
 	}
-	if plan.TrimPlan, err = query.PlanSparingTrim(state, p, now, record.MaxTrim, spareUntil); err != nil {
+	leeway := query.Leeway{SpareUntil: spareUntil}
+	if leeway.Unpinned, err = w.trimmer.passed.unpinned(state, p, now); err != nil {
+		return nil, err
+	}
+	if plan.TrimPlan, err = query.PlanLeadersTrim(state, p, now, record.MaxTrim, leeway); err != nil {
+		return nil, err
+	}
+	if err := w.trimmer.passed.note(state, p, plan.Floor); err != nil {
 		return nil, err
 	}
 	if plan.gatherUntil, err = w.trimmer.last.gatherUntil(state, plan); err != nil {

@@ -41,6 +41,12 @@ func (s *Service) Backup(m *sealanev1.BackupRequest, stream sealanev1.ClusterSer
 		return apierr.Response(apierr.Invalid("bytes_per_second", "is %d, want at least %d, or 0 for no bound", r,
 			read.MinBackupRate))
 	}
+	if m.GetRelease() {
+		if err := s.releasePin(stream.Context(), m); err != nil {
+			return apierr.Response(err)
+		}
+		return nil
+	}
 	// Refuse at once if a shard has failed. The backup could not finish, yet would suspend the other shards' retention.
 	for _, sh := range s.groups.Shards() {
 		if err := sh.Ref.Failure(); err != nil {
@@ -50,7 +56,7 @@ func (s *Service) Backup(m *sealanev1.BackupRequest, stream sealanev1.ClusterSer
 	s.warnAboutClusterKey(stream.Context())
 	ctx, cancel := context.WithCancelCause(stream.Context())
 	defer cancel(nil)
-	if err := s.pinEntries(ctx, cancel); err != nil {
+	if err := s.pinEntries(ctx, cancel, m.GetHoldId()); err != nil {
 		return apierr.Response(err)
 	}
 	if m.GetHoldOnly() {

@@ -16,6 +16,7 @@ import (
 	"github.com/sealane/sealane/internal/replica/definitions"
 	"github.com/sealane/sealane/internal/replica/group"
 	"github.com/sealane/sealane/internal/replica/read"
+	"github.com/sealane/sealane/internal/replica/upgrade"
 	"github.com/sealane/sealane/internal/rules"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -32,6 +33,7 @@ type Service struct {
 	surveyor *survey.Surveyor
 	meter    *usage.Meter
 	gate     *admission.Gate
+	upgrader *upgrade.Upgrader
 	pinned   atomic.Pointer[pinRenewal]
 
 	lock    chan struct{} // held during a survey; callers that arrive meanwhile share its result
@@ -43,7 +45,7 @@ type Service struct {
 // New returns the service.
 func New(
 	cfg *config.Config, groups *group.Set, defs *definitions.Cache, reader *read.Reader, surveyor *survey.Surveyor,
-	meter *usage.Meter, gate *admission.Gate,
+	meter *usage.Meter, gate *admission.Gate, upgrader *upgrade.Upgrader,
 ) *Service {
 	return &Service{
 		cfg:      cfg,
@@ -53,6 +55,7 @@ func New(
 		surveyor: surveyor,
 		meter:    meter,
 		gate:     gate,
+		upgrader: upgrader,
 		lock:     make(chan struct{}, 1),
 	}
 }

@@ -68,8 +68,9 @@ func (p Publisher) refuseUnlessRepeated(
 	if entry.IdempotencyKey == "" {
 		return refusal
 	}
-	holder, _, err := p.s.holderOfKey(ctx, d, entry.OrderingKey, entry.IdempotencyKey)
-	if err == nil && holder.Until < policy.Time(time.Now().UnixNano()) {
+	now := policy.Time(time.Now().UnixNano())
+	holder, _, err := p.s.holderOfKey(ctx, d, entry.OrderingKey, entry.IdempotencyKey, now)
+	if err == nil && holder.Until < now {
 		return refusal
 	}
 	return err

@@ -35,7 +35,7 @@ type Trimmer struct {
 	minPause     time.Duration // the shortest pause between passes, from the number of lanes in the last one
 	pending      []trimWork    // the history to be removed from the current page of lanes
 	earliest     policy.Time   // when the first of the history that this pass keeps will be due
-	backup       bool          // a backup of the shard is holding history back
+	backupSince  policy.Time   // when the oldest running backup began, or MaxTime
 	late         bool          // retention is more than lateAfter behind
 	early        bool          // the next pass follows after the shortest pause, whatever this pass finds
 
@@ -67,6 +67,10 @@ type trimProgress struct {
 // records, tombstones and usage. With a lane and nothing else it stands for the lane's hourly counts.
 type trimWork struct {
 	historyKey
+	// backedUp says that the lane hands its messages or dead letters over to a stream during a backup. A restore takes
+	// from the lane's history the entries that arrived after the backup had copied the stream.
+	backedUp bool
+
 	destination destinationName
 	stale       bool        // the work is finished, or the destination's settings have changed
 	before      policy.Time // history that ended up to this time is removed
@@ -183,10 +187,11 @@ func (tr *Trimmer) scanNextLanes() error {
 	if err != nil {
 		return err
 	}
-	tr.backup, err = query.PinnedByBackup(reader, tr.loop.Stamp())
+	pins, err := record.GetPins(reader)
 	if err != nil {
 		return err
 	}
+	tr.backupSince = pins.Since(tr.loop.Stamp())
 	for i := range page {
 		if err := tr.scanLane(reader, &page[i]); err != nil {
 			return err
@@ -231,22 +236,24 @@ func (tr *Trimmer) scanLane(reader record.Reader, l *record.LaneRecord) error {
 	if err != nil {
 		return err
 	}
-	pinned, err := tr.pinnedByBackup(reader, &d)
-	if err != nil {
-		return err
-	}
-	if pinned {
-		tr.early = true // no effect announces the end of the backup, so the trimmer polls
-		return nil
+	handsOver := false
+	if tr.backupSince < policy.MaxTime {
+		if handsOver, err = query.HandsOver(reader, &d); err != nil {
+			return err
+		}
 	}
 	keepsFailures, err := tr.keepsFailures(reader, l, &d)
 	if err != nil {
 		return err
 	}
-	name := destinationName{namespace: l.Namespace, name: l.Destination}
+	work := trimWork{destination: destinationName{namespace: l.Namespace, name: l.Destination}, backedUp: handsOver}
 	for s := lastTrimState; s >= firstTrimState; s-- {
 		failed := s == record.StateDeadLettered || s == record.StateExpired
 		if failed && keepsFailures || l.Counts.Terminal[s-firstTrimState] == 0 {
+			continue
+		}
+		if handsOver && s != record.StateDelivered {
+			tr.early = true // an export or late evidence may reach the stream long after the end
 			continue
 		}
 		var examined policy.Time
@@ -254,13 +261,14 @@ func (tr *Trimmer) scanLane(reader record.Reader, l *record.LaneRecord) error {
 			examined = l.Kept.Through(s)
 		}
 		for _, keep := range trimAges(&d, s) {
-			key := historyKey{lane: l.ID, state: s, keep: keep}
-			if err := tr.scanAge(reader, key, name, examined); err != nil {
+			w := work
+			w.historyKey = historyKey{lane: l.ID, state: s, keep: keep}
+			if err := tr.scanAge(reader, w, examined); err != nil {
 				return err
 			}
 		}
 	}
-	return tr.scanPayloads(reader, l, &d)
+	return tr.scanPayloads(reader, l, &d, work)
 }
 
 // keepsFailures reports whether none of a lane's dead letters and expired messages may be removed at present.
@@ -277,18 +285,9 @@ func (tr *Trimmer) keepsFailures(reader record.Reader, l *record.LaneRecord, d *
 	return l.Orphaned(d) && tr.loop.Stamp() < l.Kept.OrphanedAt.Add(record.DefaultDeadLetterRetention), nil
 }
 
-// pinnedByBackup reports whether a running backup needs a destination's history. If the destination hands its messages
-// over to a stream, a restore takes from that history the entries that arrived after the backup had copied the stream.
-func (tr *Trimmer) pinnedByBackup(reader record.Reader, d *record.Destination) (bool, error) {
-	if !tr.backup {
-		return false, nil
-	}
-	return query.HandsOver(reader, d)
-}
-
 // scanPayloads adds a lane's payloads to the pending work, if the oldest has outlived the destination's payload
 // retention.
-func (tr *Trimmer) scanPayloads(reader record.Reader, l *record.LaneRecord, d *record.Destination) error {
+func (tr *Trimmer) scanPayloads(reader record.Reader, l *record.LaneRecord, d *record.Destination, w trimWork) error {
 	life, limited := d.PayloadLife()
 	if !limited {
 		return nil
@@ -300,12 +299,9 @@ func (tr *Trimmer) scanPayloads(reader record.Reader, l *record.LaneRecord, d *r
 	if !found {
 		return nil
 	}
-	work := trimWork{
-		historyKey:  historyKey{lane: l.ID, keep: life},
-		destination: destinationName{namespace: l.Namespace, name: l.Destination},
-		payloads:    true,
-	}
-	tr.consider(work, trimProgress{oldest: oldest})
+	w.historyKey = historyKey{lane: l.ID, keep: life}
+	w.payloads = true
+	tr.consider(w, trimProgress{oldest: oldest})
 	return nil
 }
 
@@ -349,9 +345,10 @@ func shortestRetention(reader record.Reader, id record.LaneID) (time.Duration, e
 	return keep, err
 }
 
-// scanAge adds the generations of one historyKey to the pending work, if the oldest of them has been kept for key.keep.
+// scanAge adds the generations of one historyKey to the pending work, if the oldest of them has been kept for w.keep.
 // Those that ended up to the time examined wait for an operator.
-func (tr *Trimmer) scanAge(reader record.Reader, key historyKey, of destinationName, examined policy.Time) error {
+func (tr *Trimmer) scanAge(reader record.Reader, w trimWork, examined policy.Time) error {
+	key := w.historyKey
 	known := tr.progress[key]
 	if known.pinned != 0 && known.recheckAt <= tr.loop.Stamp() {
 		// The pinned generations are due for another try, so the search goes back to the oldest of them.
@@ -372,7 +369,7 @@ func (tr *Trimmer) scanAge(reader record.Reader, key historyKey, of destinationN
 		known.oldest = at
 	}
 	tr.progress[key] = known
-	tr.consider(trimWork{historyKey: key, destination: of}, known)
+	tr.consider(w, known)
 	return nil
 }
 
@@ -385,8 +382,15 @@ func (tr *Trimmer) consider(w trimWork, known trimProgress) {
 		tr.earliest = min(tr.earliest, due)
 		return
 	}
-	tr.late = tr.late || due.Add(lateAfter) < now
 	w.before = now.Add(-w.keep)
+	if w.backedUp {
+		w.before = min(w.before, tr.backupSince-1)
+		tr.early = true // no effect announces the end of the backup, so the trimmer polls
+	}
+	if known.oldest > w.before {
+		return
+	}
+	tr.late = tr.late || due.Add(lateAfter) < now
 	w.from = query.TerminalPlace(known.upTo)
 	w.pinned = known.pinned
 	w.recheckAt = known.recheckAt

@@ -205,7 +205,7 @@ func (p *Page) noteErasedBefore() {
 func (w *entryEraser) hideEntry() error {
 	p, e := w.home.Partition, w.entry
 	if e.IdempotencyKey != "" {
-		if err := w.HideKey(p, streams.EntryDedupKey(p, e), e.KeyUntil, e.Offset); err != nil {
+		if err := w.HideKey(p, record.EntryDedupKey(p, e), e.KeyUntil, e.Offset); err != nil {
 			return err
 		}
 	}

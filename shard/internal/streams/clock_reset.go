@@ -104,15 +104,16 @@ func (t *Tx) RewindCursor(_, value []byte) error {
 	return nil
 }
 
-// RewindPin brings forward the end of a backup's pin.
-func (t *Tx) RewindPin(key, _ []byte) error {
-	held, err := query.PinnedUntil(t.State)
+// RewindPin brings forward the ends of the backups' pins. When those backups began is no longer known.
+func (t *Tx) RewindPin(_, _ []byte) error {
+	pins, err := record.GetPins(t.State)
 	if err != nil {
 		return err
 	}
-	e := record.NewRecord(16)
-	e.Time(t.Meta.Reset.Rewind(held, t.Now))
-	return t.State.Set(key, e.B)
+	for i, p := range pins {
+		pins[i] = record.Pin{Backup: p.Backup, Until: t.Meta.Reset.Rewind(p.Until, t.Now)}
+	}
+	return record.SetPins(t.State, pins)
 }
 
 // RewindRetainedRun lets a run of retained entries count as trimmed now. Runs are freed in order, so one with the false

@@ -122,8 +122,7 @@ func (t *Tx) appendMessage(
 	if err != nil {
 		return nil, err
 	}
-	key, err := t.keyToPass(h.Partition, e)
-	if err != nil {
+	if err := t.dropUsedKey(h.Partition, e); err != nil {
 		return nil, err
 	}
 	// The window runs from the publish, as it does without a delay.
@@ -132,7 +131,7 @@ func (t *Tx) appendMessage(
 		first.Given = m.Given
 		first.DeliverAt = m.DeliverAt
 	}
-	if rej, err := t.publishNow(h, s, e, key, first); err != nil || rej != nil {
+	if rej, err := t.publishNow(h, s, e, first); err != nil || rej != nil {
 		return rej, err
 	}
 	if err := t.ReleaseKey(m); err != nil {
@@ -175,19 +174,17 @@ func (t *Tx) entryOfDelayed(m *record.Message, g *record.Generation) (*record.St
 	return e, err
 }
 
-// keyToPass returns the record key under which the entry of a delayed publish takes over its idempotency key, or nil.
-// A delayed publish that is replayed may find that another entry has used the key meanwhile, and then goes without.
-func (t *Tx) keyToPass(p *record.Partition, e *record.StreamEntry) ([]byte, error) {
+// dropUsedKey takes the idempotency key from the entry of a delayed publish if another entry has used it meanwhile,
+// which a replayed publish may find.
+func (t *Tx) dropUsedKey(p *record.Partition, e *record.StreamEntry) error {
 	if e.IdempotencyKey == "" {
-		return nil, nil
+		return nil
 	}
-	key := EntryDedupKey(p, e)
-	other, err := t.repeatedEntry(p, key, &command.Publish{Entry: *e})
+	other, err := t.repeatedEntry(p, &command.Publish{Entry: *e})
 	if other != nil {
 		e.IdempotencyKey = ""
-		key = nil
 	}
-	return key, err
+	return err
 }
 
 // outcomeOfAppend returns the outcome for an append that was refused with rej, or accepted if that is nil.

@@ -80,7 +80,7 @@ func (t *Tx) erasedByID(p record.Part, e *record.StreamEntry) (marked bool, err 
 // HiddenKeyPrefix returns the prefix of the hashed idempotency keys of erased entries. It is the record key of an empty
 // idempotency key, which is never stored.
 func HiddenKeyPrefix(p *record.Partition) record.KeyBuilder {
-	return EntryDedupKey(p, &record.StreamEntry{})
+	return record.Undated.Key(p, nil, &record.StreamEntry{})
 }
 
 func hiddenKey(p *record.Partition, key []byte) []byte {
@@ -115,8 +115,9 @@ func (t *Tx) HideKey(p *record.Partition, key []byte, until policy.Time, offset 
 	if until < t.Now || p.Deleted {
 		return t.State.Delete(listed)
 	}
-	hidden := hiddenKey(p, key)
-	first.Fingerprints = hiddenFingerprints(key, first.Fingerprints)
+	undated := record.WithoutDay(key) // a repeat does not know the day
+	hidden := hiddenKey(p, undated)
+	first.Fingerprints = hiddenFingerprints(undated, first.Fingerprints)
 	p.HiddenUntil = max(p.HiddenUntil, until)
 	if err := t.State.Set(hidden, first.Encode(nil)); err != nil {
 		return err
@@ -125,10 +126,11 @@ func (t *Tx) HideKey(p *record.Partition, key []byte, until policy.Time, offset 
 }
 
 // repeatErased answers a publish that repeats an erased entry. It returns nil for any other publish.
-func (t *Tx) repeatErased(p *record.Partition, key []byte, c *command.Publish) (*command.Result, error) {
+func (t *Tx) repeatErased(p *record.Partition, c *command.Publish) (*command.Result, error) {
 	if p.HiddenUntil < t.Now {
 		return nil, nil
 	}
+	key := record.Undated.Key(p, nil, &c.Entry)
 	first, err := record.GetRecord(t.State, hiddenKey(p, key), record.DecodePublished)
 	if err != nil || first == nil || first.Until < t.Now {
 		return nil, err

@@ -3,6 +3,7 @@ package streams
 import (
 	"cmp"
 	"hash/crc32"
+	"math"
 	"slices"
 
 	"github.com/sealane/sealane/internal/rules"
@@ -33,11 +34,9 @@ func (t *Tx) Publish(c *command.Publish) (command.Result, error) {
 			return r, err
 		}
 	}
-	var key []byte
 	var displaced *record.Message
 	if e.IdempotencyKey != "" {
-		key = EntryDedupKey(h.Partition, &e)
-		first, err := t.repeatedEntry(h.Partition, key, c)
+		first, err := t.repeatedEntry(h.Partition, c)
 		if err == nil && first == nil && h.Partition.Delays {
 			first, displaced, err = t.repeatedDelay(c)
 		}
@@ -64,7 +63,7 @@ func (t *Tx) Publish(c *command.Publish) (command.Result, error) {
 	}
 	until := t.Now.Add(max(d.IdempotencyWindow, c.KeepKey))
 	first := record.Published{Index: t.Entry.Index, Until: until, Given: e.Given}
-	if rej, err := t.publishNow(h, s, &e, key, first); err != nil || rej != nil {
+	if rej, err := t.publishNow(h, s, &e, first); err != nil || rej != nil {
 		return command.Result{Rejected: rej}, err
 	}
 	r := command.Result{Stream: command.NewStreamResult(record.KindPublish, e.Offset, nil)}
@@ -73,22 +72,21 @@ func (t *Tx) Publish(c *command.Publish) (command.Result, error) {
 }
 
 // repeatedEntry answers a publish whose idempotency key belongs to an entry, and returns nil for any other.
-func (t *Tx) repeatedEntry(p *record.Partition, key []byte, c *command.Publish) (*command.Result, error) {
-	first, err := record.GetRecord(t.State, key, record.DecodePublished)
+func (t *Tx) repeatedEntry(p *record.Partition, c *command.Publish) (*command.Result, error) {
+	first, err := record.LiveKey(t.State, t.KeyBuf(), p, &c.Entry, &t.Meta.Reset, t.Now)
 	if err != nil {
 		return nil, err
 	}
-	if first == nil || t.Now > first.Until {
-		return t.repeatErased(p, key, c)
+	if first == nil {
+		return t.repeatErased(p, c)
 	}
 	r, err := t.repeatPublish(p, first, c)
 	return &r, err
 }
 
-// publishNow appends an entry if its partition has room, and serves the local endpoints. See appendEntry for key and
-// first.
+// publishNow appends an entry if its partition has room, and serves the local endpoints. See appendEntry for first.
 func (t *Tx) publishNow(
-	h *txn.CachedPart, s *stream.Stream, e *record.StreamEntry, key []byte, first record.Published,
+	h *txn.CachedPart, s *stream.Stream, e *record.StreamEntry, first record.Published,
 ) (rej *record.Rejection, err error) {
 	p := h.Partition
 	e.PayloadBytes = uint64(len(e.Payload))
@@ -98,7 +96,7 @@ func (t *Tx) publishNow(
 		}
 	}
 	caughtUp := p.Relayed == p.Head
-	if err := t.appendEntry(h, e, key, first); err != nil {
+	if err := t.appendEntry(h, e, first); err != nil {
 		return nil, err
 	}
 	if err := t.CountPublished(p, e.PayloadBytes); err != nil {
@@ -118,15 +116,20 @@ func (t *Tx) nextOffset(p *record.Partition) uint64 {
 	return p.Head + 1
 }
 
-// appendEntry gives an entry its offset and time, and stores it. Unless key is nil, it completes first and stores that
-// as the record of the entry's idempotency key.
-func (t *Tx) appendEntry(h *txn.CachedPart, e *record.StreamEntry, key []byte, first record.Published) error {
+// appendEntry gives an entry its offset and time, and stores it. If the entry has an idempotency key, appendEntry
+// completes first and stores that as the key's record.
+func (t *Tx) appendEntry(h *txn.CachedPart, e *record.StreamEntry, first record.Published) error {
 	p := h.Partition
 	if reset := &t.Meta.Reset; reset.UnderWay() {
 		record.NoteReset(p, reset) // its pages may not have come here yet
 	}
 	if err := t.countOlderLabels(p); err != nil {
 		return err
+	}
+	if p.FirstRecorded == 0 && p.Head > 0 && t.Follows(rules.DatedKeys) {
+		if err := t.boundEarlierKeys(p); err != nil {
+			return err
+		}
 	}
 	if last := t.nextOffset(p) - 1; last > p.Head {
 		record.SkipTo(p, last)
@@ -146,7 +149,7 @@ func (t *Tx) appendEntry(h *txn.CachedPart, e *record.StreamEntry, key []byte, f
 	e.Offset = p.Head
 	e.At = t.Now
 	p.LabelBytes += record.LabelBytes(p, e)
-	if key != nil {
+	if e.IdempotencyKey != "" {
 		// A scan of kept keys ends before MaxTime, so the key must expire earlier.
 		e.KeyUntil = min(first.Until, policy.MaxTime-1)
 		first.Until = e.KeyUntil
@@ -155,7 +158,11 @@ func (t *Tx) appendEntry(h *txn.CachedPart, e *record.StreamEntry, key []byte, f
 		if t.Follows(rules.EventLookups) {
 			first.At = e.At
 		}
-		if err := t.State.Set(key, first.Encode(t.RecordBuf())); err != nil {
+		day := record.KeyDayOf(p, e)
+		if day == record.Undated && t.Follows(rules.DatedKeys) {
+			p.UndatedUntil = max(p.UndatedUntil, e.KeyUntil)
+		}
+		if err := t.State.Set(day.Key(p, t.KeyBuf(), e), first.Encode(t.RecordBuf())); err != nil {
 			return err
 		}
 	}
@@ -166,6 +173,29 @@ func (t *Tx) appendEntry(h *txn.CachedPart, e *record.StreamEntry, key []byte, f
 		}
 	}
 	return t.SaveEntry(p, e)
+}
+
+// longestKeepKey is the highest Publish.KeepKey that a release before apply version 15 has proposed.
+const longestKeepKey = 7 * record.Day
+
+// boundEarlierKeys sets a partition's UndatedUntil for the idempotency keys from before apply version 15, by the
+// longest window that its stream has had.
+func (t *Tx) boundEarlierKeys(p *record.Partition) error {
+	longest := longestKeepKey
+	prefix := record.NewKey(record.KeyDestination).Text(p.Namespace).Text(p.Key)
+	err := t.State.Scan(prefix, record.PrefixEnd(prefix), false, func(_, v []byte) (bool, error) {
+		d, err := record.DecodeDestination(v)
+		if err != nil {
+			return false, err
+		}
+		longest = max(longest, d.IdempotencyWindow)
+		if policy.LastOldVersion(d.Version) > 0 { // a removed version may have had any window
+			longest = math.MaxInt64
+		}
+		return true, nil
+	})
+	p.UndatedUntil = record.LatestTime(&t.Meta, t.Now).Add(longest)
+	return err
 }
 
 // labelPage is how many entries from before apply version 10 one publish counts.
@@ -296,9 +326,4 @@ func EntryFingerprints(e *record.StreamEntry) (out [len(record.ComparedFields)]u
 		out[i+1] = uint64(crc32.Checksum([]byte(text), record.CRCTable))
 	}
 	return out
-}
-
-// EntryDedupKey returns the record key of an entry's idempotency key, which is scoped to its ordering key.
-func EntryDedupKey(p *record.Partition, e *record.StreamEntry) []byte {
-	return record.KeyInPartition(p, nil, record.KeyEntryDedup).Text(e.OrderingKey).Text(e.IdempotencyKey)
 }

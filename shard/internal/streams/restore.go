@@ -26,8 +26,7 @@ func (t *Tx) Reappend(c *command.Publish) (more bool, rejected *record.Rejection
 	if !t.Follows(rules.PublishTimes) {
 		e.ExpireAt = 0
 	}
-	key := EntryDedupKey(p, &e)
-	if _, has, err := t.State.Get(key); err != nil || has {
+	if used, err := record.LastUseOfKey(t.State, p, &e); err != nil || used != nil {
 		return false, nil, err
 	}
 	next := t.nextOffset(p)
@@ -35,13 +34,13 @@ func (t *Tx) Reappend(c *command.Publish) (more bool, rejected *record.Rejection
 		p.Erasures++
 		empty := record.StreamEntry{PayloadHash: sha256.Sum256(nil)}
 		empty.ErasedAt = max(t.Now, 1)
-		return true, nil, t.appendEntry(h, &empty, nil, record.Published{})
+		return true, nil, t.appendEntry(h, &empty, record.Published{})
 	}
 	if e.Offset != next {
 		NoteRestore(p, len(t.Workspace.Past)) // from here on, a lane's mark says nothing about these entries
 	}
 	e.PayloadBytes = uint64(len(e.Payload))
-	return false, nil, t.appendEntry(h, &e, key, record.Published{Index: t.Entry.Index, Until: t.Now.Add(c.KeepKey)})
+	return false, nil, t.appendEntry(h, &e, record.Published{Index: t.Entry.Index, Until: t.Now.Add(c.KeepKey)})
 }
 
 // NoteRestore records the partition's head for the shard's nth restore, unless that has been done.

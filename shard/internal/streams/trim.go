@@ -98,10 +98,10 @@ func (t *Tx) removeEntry(p *record.Partition, e *record.StreamEntry) (err error)
 	switch {
 	case e.IdempotencyKey == "":
 	case e.KeyUntil < t.Now || p.Deleted:
-		err = t.forgetKey(p, EntryDedupKey(p, e))
+		err = t.forgetKey(p, record.EntryDedupKey(p, e))
 	default:
 		listed := record.KeyInPartition(p, t.KeyBuf(), record.KeyKeptEntryKey).Time(e.KeyUntil).U64(e.Offset)
-		err = t.State.Set(listed, EntryDedupKey(p, e))
+		err = t.State.Set(listed, record.EntryDedupKey(p, e))
 	}
 	if err != nil {
 		return err
@@ -140,6 +140,9 @@ func (t *Tx) deleteLabels(p *record.Partition, e *record.StreamEntry) error {
 
 // forgetKey removes an idempotency key, unless it was used again and has not expired.
 func (t *Tx) forgetKey(p *record.Partition, key []byte) error {
+	if record.HasExpiredByDay(key, t.Now) {
+		return t.State.Delete(key) // reading the record would fetch a block that no cache has
+	}
 	first, err := record.GetRecord(t.State, key, record.DecodePublished)
 	if err != nil || first == nil || t.Now <= first.Until && !p.Deleted {
 		return err
@@ -181,13 +184,14 @@ func (t *Tx) removeCursors(p *record.Partition, charge func(cost int) bool) erro
 	})
 }
 
-// HoldEntries begins or extends the pin that a backup puts on trimming.
+// HoldEntries begins, extends or ends the pin of a backup.
 func (t *Tx) HoldEntries(c *command.HoldEntries) error {
-	held, err := query.PinnedUntil(t.State)
+	pins, err := record.GetPins(t.State)
 	if err != nil {
 		return err
 	}
-	e := record.NewRecord(16)
-	e.Time(max(held, t.Now.Add(c.For)))
-	return t.State.Set(record.NewKey(record.KeyEntryPin), e.B)
+	if !t.Follows(rules.NamedPins) {
+		return record.SetPins(t.State, record.Pins{{Until: max(pins.Until(), t.Now.Add(c.For))}})
+	}
+	return record.SetPins(t.State, pins.Renew(c.Backup, t.Now, t.Now.Add(c.For)))
 }
