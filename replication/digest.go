@@ -242,7 +242,7 @@ func (d *digests) finish(ctx context.Context, m markedState) {
 	defer cancel(nil)
 	sum, err := hashState(ctx, m.state, &d.hashed, func(worked time.Duration) {
 		d.throttle(worked)
-		if d.unwanted(m.digest) {
+		if d.unwanted(m.digest) || m.state.DelaysScrub() {
 			cancel(errUnwanted)
 		}
 	})

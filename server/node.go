@@ -218,7 +218,7 @@ func (n *Node) openStore() error {
 	o := storage.Options{
 		CacheBytes:      plan.BlockCache,
 		GroupCacheBytes: int(plan.GroupCaches),
-		OpenTables:      n.proc.Descriptors.Tables,
+		OpenTables:      min(n.proc.Descriptors.Tables, plan.OpenTables),
 		MemTableBytes:   uint64(min(plan.MemTable, volume.MemTableBytes())),
 		SpoolReserve:    volume.Floor(n.cfg),
 		Dir:             n.cfg.DataDir,

@@ -3,6 +3,7 @@ package storage
 import (
 	"errors"
 	"fmt"
+	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -64,10 +65,20 @@ func readable(err error) error {
 // provesDamage reports whether an error shows that stored bytes are damaged or missing. It returns false for errors
 // that say nothing about the data, such as a missing permission.
 func provesDamage(err error) bool {
-	if errno, ok := errors.AsType[syscall.Errno](err); ok {
-		return slices.Contains([]syscall.Errno{syscall.ENOENT, syscall.EIO, syscall.EBADMSG}, errno)
+	return machineFailureIn(err) == nil && !errors.Is(err, ErrIdentity)
+}
+
+// machineFailureIn returns the cause of an error if the operating system has refused a call for a reason other than
+// the file's content, and otherwise nil.
+func machineFailureIn(err error) error {
+	errno, ok := errors.AsType[syscall.Errno](err)
+	if !ok || slices.Contains([]syscall.Errno{syscall.ENOENT, syscall.EIO, syscall.EBADMSG}, errno) {
+		return nil
 	}
-	return !errors.Is(err, ErrIdentity)
+	if ofPath, ok := errors.AsType[*os.PathError](err); ok {
+		return ofPath
+	}
+	return errno
 }
 
 // engineFS wraps the file system of the named Pebble instance, so that it records synced extents and reports damaged

@@ -2,6 +2,7 @@ package storage
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -30,8 +31,11 @@ func (s *Store) inspect() error {
 	if err := checkWhileProgressing(s, &v); err != nil {
 		return err
 	}
+	if err := v.machineFailure(); err != nil {
+		return err
+	}
 	for _, p := range v.report.Problems {
-		if !provesDamage(p.Err) {
+		if errors.Is(p.Err, ErrIdentity) {
 			return fmt.Errorf("%s in %s: %w", p.Where, s.opts.Dir, p.Err)
 		}
 	}

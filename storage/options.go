@@ -23,11 +23,10 @@ const (
 	MaxEntryBytes = 24 << 20
 )
 
-// DefaultOpenTables is the default of Options.OpenTables.
-const DefaultOpenTables = 1000
-
 const (
+	defaultOpenTables       = 1000
 	defaultCacheBytes       = 128 << 20
+	defaultFlushedTable     = 2 << 20
 	defaultMemTableBytes    = 64 << 20
 	defaultLogWriteDeadline = 20 * time.Second
 	defaultBackgroundLimit  = 10 * time.Second
@@ -49,12 +48,15 @@ type Options struct {
 	FS vfs.FS
 	// CacheBytes bounds the block cache that log and state share. Default 128 MiB; 1 MiB or more.
 	CacheBytes int64
-	// OpenTables bounds the table files that log and state together keep open between reads. Default DefaultOpenTables.
+	// OpenTables bounds the table files that log and state together keep open between reads. Default 1000.
 	OpenTables int
 	// MemTableBytes is the size at which a memtable is flushed, in each of the two instances: it bounds what must be
 	// replayed after a crash. Default 64 MiB; 64 KiB to 1 GiB, and at most 8 MiB in the log. Up to four exist per
 	// instance while the disk is slow.
 	MemTableBytes uint64
+	// TableBytes is the size of the tables that a flush of the state writes, from which the sizes of all levels follow.
+	// Default 2 MiB.
+	TableBytes int64
 	// NoSync leaves out every fsync of the log. A crash of the machine then loses acknowledged writes. Only for tests,
 	// and for a development node without a data directory.
 	NoSync bool
@@ -139,8 +141,9 @@ func (o Options) Validate() error {
 // withDefaults returns the options with defaults in place of zero values.
 func (o Options) withDefaults() Options {
 	o.CacheBytes = cmp.Or(o.CacheBytes, defaultCacheBytes)
-	o.OpenTables = cmp.Or(o.OpenTables, DefaultOpenTables)
+	o.OpenTables = cmp.Or(o.OpenTables, defaultOpenTables)
 	o.MemTableBytes = cmp.Or(o.MemTableBytes, defaultMemTableBytes)
+	o.TableBytes = cmp.Or(o.TableBytes, defaultFlushedTable)
 	o.logWriteDeadline = cmp.Or(o.logWriteDeadline, defaultLogWriteDeadline)
 	o.backgroundErrorLimit = cmp.Or(o.backgroundErrorLimit, defaultBackgroundLimit)
 	o.ringEntries = cmp.Or(o.ringEntries, defaultRingEntries)

@@ -56,7 +56,9 @@ type reclaimer struct {
 // garbage tracks the deleted data of one Pebble instance, and holds the inputs of its blob file policy.
 type garbage struct {
 	bytes           atomic.Uint64 // an estimate of what was deleted from flushed files since the last pass
-	hasSpaceForCopy atomic.Bool   // at the last check, the disk had room for a second copy of the instance
+	hasSpaceForCopy atomic.Bool   // at the last check, the disk had room for compactions that copy their values
+	scrubbing       atomic.Bool   // a scrub is running
+	awaitsSnapshots atomic.Bool   // see Snapshot.DelaysScrub
 	none            atomic.Bool   // a scrub wants blob files to be rewritten for any amount of garbage
 	// copying says that a scrub wants compactions to copy the values of their tables to new blob files.
 	copying atomic.Bool
@@ -140,6 +142,14 @@ func (s *State) DiskBytes() uint64 {
 	return s.store.stateBytes(s.group)
 }
 
+// FlushedBytes is DiskBytes as of the group's last flush, and cheap to call often.
+func (s *State) FlushedBytes() uint64 {
+	if durable := s.durable.Load(); s.sizedAt.Swap(durable) != durable {
+		s.size.Store(s.DiskBytes())
+	}
+	return s.size.Load()
+}
+
 // stateBytes is State.DiskBytes for a caller that already keeps the store open.
 func (s *Store) stateBytes(group uint32) uint64 {
 	return rangeBytes(engineOf(s).state, groupKey(kindGroup, group), groupEnd(kindGroup, group))
@@ -215,8 +225,7 @@ func passIsDue(s *Store, db *pebble.DB, g *garbage) bool {
 	busy := flushed-g.flushed > busyFlushes*s.opts.MemTableBytes
 	g.flushed = flushed
 	size := m.Table.Local.LiveSize + m.BlobFiles.LiveSize
-	free, err := s.FreeBytes()
-	g.hasSpaceForCopy.Store(err == nil && free > 2*size+spoolReserve)
+	g.hasSpaceForCopy.Store(hasSpaceForCopy(s, db, size))
 	if g.passed.IsZero() {
 		deleted = size // the first pass assumes the worst, since earlier processes' deletions are unknown
 	}
@@ -226,6 +235,17 @@ func passIsDue(s *Store, db *pebble.DB, g *garbage) bool {
 		deleted = size
 	}
 	return !busy && deleted >= max(leastGarbage, size/garbageShare)
+}
+
+// hasSpaceForCopy reports whether the compactions of an instance of some size may copy the values of their tables.
+func hasSpaceForCopy(s *Store, db *pebble.DB, size uint64) bool {
+	free, err := s.FreeBytes()
+	spare := (free - min(free, s.spoolReserve())) / 2 // the old blob files stay until they are rewritten
+	if err != nil || size < spare {
+		return err == nil
+	}
+	version, err := tombstones.Current(db)
+	return err == nil && stateCompactions*version.LargestCompaction() < spare
 }
 
 // pushTombstones compacts the tables that hold tombstones, from the top level down.
@@ -266,13 +286,13 @@ func pushTombstones(ctx context.Context, s *Store, db *pebble.DB) error {
 // blobPolicy returns Pebble's rules for the blob files of one instance. While the disk is low, files are rewritten for
 // less garbage.
 //
-// A compaction that gathers scattered values into new blob files rewrites all values of its tables. One small table of
-// tombstones can overlap a whole level, so such a compaction may rewrite most of the instance. The policy normally
-// allows it only while the disk has room for a second copy.
+// A compaction that gathers scattered values into new blob files rewrites all values of its tables. Without such
+// compactions, every flush would leave a blob file until its last value is deleted. But one small table of tombstones
+// can overlap a whole level, so the policy allows them only while the disk has room for the largest.
 //
-// A scrub overrides both rules, and checks the free space itself. While garbage.none is set, blob files are rewritten
-// for any amount of garbage. While garbage.copying is set, compactions copy the values of their tables to new blob
-// files.
+// A scrub overrides both rules, and checks the free space itself. It gathers nothing, which would only add to its work.
+// While garbage.none is set, blob files are rewritten for any amount of garbage. While garbage.copying is set,
+// compactions copy the values of their tables to new blob files.
 func blobPolicy(s *Store, g *garbage, age time.Duration, unused float64) func() pebble.ValueSeparationPolicy {
 	return func() pebble.ValueSeparationPolicy {
 		p := pebble.ValueSeparationPolicy{
@@ -284,7 +304,7 @@ func blobPolicy(s *Store, g *garbage, age time.Duration, unused float64) func() 
 		}
 		if s.reclaim.urgent.Load() {
 			p.TargetGarbageRatio = urgentBlobGarbage
-		} else if g.hasSpaceForCopy.Load() {
+		} else if g.hasSpaceForCopy.Load() && !g.scrubbing.Load() {
 			p.MaxBlobReferenceDepth = blobDepth
 		}
 		if g.none.Load() {

@@ -24,45 +24,75 @@ import (
 const (
 	// scrubPoll is the interval at which a scrub polls Pebble's background work.
 	scrubPoll = 250 * time.Millisecond
+	// snapshotPatience is how long a scrub in a hurry lets the open snapshots finish their reads.
+	snapshotPatience = 30 * time.Second
 	// blobRewriteTimeout is how long a scrub waits for Pebble to rewrite the next blob file, once the file is old
 	// enough.
 	blobRewriteTimeout = 30 * time.Second
 )
 
+// Urgency tells a running scrub how much it must yield to other work.
+type Urgency struct {
+	// Hurry ends the pauses that leave most of the disk's time to others, which make a scrub several times as long. It
+	// also ends the wait for long reads that can be repeated; see Snapshot.DelaysScrub.
+	Hurry func() bool
+	// OutOfTime interrupts the exports that pin old files.
+	OutOfTime func() bool
+}
+
 // scrubber scrubs one Pebble instance.
 type scrubber struct {
+	Urgency
 	store   *Store
 	name    string
 	db      *pebble.DB
+	spans   []tombstones.Span
 	garbage *garbage
 	blobAge time.Duration // Pebble rewrites no blob file that is younger
-	hurry   func() bool
 }
 
-// Scrub removes from the store's files all that was deleted, replaced or truncated before the call. It takes about as
-// long as rewriting the data, and several times that while hurry returns false: it then leaves most of the disk's time
-// to others, and waits for exports that pin old files instead of interrupting them. One scrub may run at a time.
+// ScrubState removes from the files of the state all that the given groups have deleted or replaced before the call.
+// It rewrites the tables of those groups that have changed. Nothing says whose the unused values in a blob file were,
+// so it also rewrites every such file. One scrub may run at a time.
 //
 // The names of keys may remain in a MANIFEST, which lists the first and last key of each table. Errors: ErrDiskFull,
 // ErrFailed, ErrClosed, the context's.
-func (s *Store) Scrub(ctx context.Context, hurry func() bool) error {
-	if err := s.enter(); err != nil {
+func (s *Store) ScrubState(ctx context.Context, groups []uint32, u Urgency) error {
+	c := &scrubber{
+		Urgency: u, store: s, name: stateName, db: engineOf(s).state, garbage: &s.reclaim.state, blobAge: stateBlobAge,
+	}
+	for _, group := range groups {
+		c.spans = append(c.spans, tombstones.Span{From: groupKey(kindGroup, group), To: groupEnd(kindGroup, group)})
+	}
+	return c.run(ctx, c.tables, c.blobs, c.leftovers)
+}
+
+// ScrubLog is like ScrubState, for all entries that were truncated from any log.
+func (s *Store) ScrubLog(ctx context.Context, u Urgency) error {
+	c := &scrubber{
+		Urgency: u, store: s, name: logName, db: engineOf(s).log, garbage: &s.reclaim.log, blobAge: logBlobAge,
+		spans: []tombstones.Span{{To: []byte{0xff}}},
+	}
+	return c.run(ctx, c.tables, c.blobs, c.writeAheadLogs, c.leftovers)
+}
+
+func (c *scrubber) run(ctx context.Context, stages ...func(context.Context) error) error {
+	if err := c.store.enter(); err != nil {
 		return err
 	}
-	defer s.users.leave()
-	e := engineOf(s)
-	for _, c := range []*scrubber{
-		{store: s, name: logName, db: e.log, garbage: &s.reclaim.log, blobAge: logBlobAge, hurry: hurry},
-		{store: s, name: stateName, db: e.state, garbage: &s.reclaim.state, blobAge: stateBlobAge, hurry: hurry},
-	} {
-		for _, stage := range []func(context.Context) error{c.tables, c.blobs, c.writeAheadLogs, c.leftovers} {
-			if err := stage(ctx); err != nil {
-				return fmt.Errorf("scrub %s: %w", c.name, s.annotate(err))
-			}
+	defer c.store.users.leave()
+	c.garbage.scrubbing.Store(true)
+	defer c.garbage.scrubbing.Store(false)
+	for _, stage := range stages {
+		if err := stage(ctx); err != nil {
+			return fmt.Errorf("scrub %s: %w", c.name, c.store.annotate(err))
 		}
 	}
 	return nil
 }
+
+// DelaysScrub reports whether a scrub in a hurry is waiting for open snapshots. A long read should then give up.
+func (s *Snapshot) DelaysScrub() bool { return s.state.store.reclaim.state.awaitsSnapshots.Load() }
 
 // pause waits, unless the context or the store ends.
 func (c *scrubber) pause(ctx context.Context, d time.Duration) error {
@@ -134,16 +164,32 @@ func (c *scrubber) tables(ctx context.Context) error {
 		defer cuts.End()
 	}
 	newest := tombstones.Newest(levels)
-	// Wait for older snapshots to close, because a compaction keeps every key that a snapshot can see.
-	err = c.until(ctx, func() (bool, error) {
+	if err := c.awaitSnapshots(ctx, newest); err != nil {
+		return err
+	}
+	for _, span := range c.spans {
+		if err := c.tablesIn(ctx, span, newest); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// awaitSnapshots waits until no snapshot is as old as a sequence number, because a compaction keeps every key that a
+// snapshot can see.
+func (c *scrubber) awaitSnapshots(ctx context.Context, newest pebble.SeqNum) error {
+	defer c.garbage.awaitsSnapshots.Store(false)
+	began := time.Now()
+	return c.until(ctx, func() (bool, error) {
+		c.garbage.awaitsSnapshots.Store(c.Hurry() && time.Since(began) > snapshotPatience)
 		open := c.db.Metrics().Snapshots
 		return open.Count == 0 || open.EarliestSeqNum > newest, c.store.dropViews()
 	})
-	if err != nil {
-		return err
-	}
-	err = c.compactEach(ctx, func(levels [][]pebble.SSTableInfo) (tombstones.Step, bool) {
-		return tombstones.AboveLast(levels, newest)
+}
+
+func (c *scrubber) tablesIn(ctx context.Context, span tombstones.Span, newest pebble.SeqNum) error {
+	err := c.compactEach(ctx, func(levels [][]pebble.SSTableInfo) (tombstones.Step, bool) {
+		return span.AboveLast(levels, newest)
 	})
 	if err != nil {
 		return err
@@ -152,10 +198,11 @@ func (c *scrubber) tables(ctx context.Context) error {
 	// one that still has the old keys. That compaction has ended by the end of the first round, so the second round
 	// finds its result.
 	for range 2 {
-		if levels, err = c.db.SSTables(pebble.WithProperties()); err != nil {
+		levels, err := c.db.SSTables(pebble.WithProperties())
+		if err != nil {
 			return err
 		}
-		if err := c.compactEach(ctx, tombstones.Unmerged(levels)); err != nil {
+		if err := c.compactEach(ctx, span.Unmerged(levels)); err != nil {
 			return err
 		}
 	}
@@ -206,7 +253,7 @@ func (c *scrubber) compact(ctx context.Context, step tombstones.Step) error {
 
 // throttle pauses after a compaction to leave disk time to other work, unless the scrub is in a hurry.
 func (c *scrubber) throttle(ctx context.Context, stepBegan time.Time) error {
-	if c.hurry() {
+	if c.Hurry() {
 		return c.pause(ctx, 0)
 	}
 	return c.pause(ctx, pauseFactor*time.Since(stepBegan))
@@ -268,7 +315,7 @@ func (c *scrubber) copyValues(ctx context.Context, dirty tombstones.DirtyBlobs) 
 		}
 		// The write that forces this compaction (see touch) passes through the base level, so that level's values are
 		// copied too and need space as well.
-		step.Bytes += c.store.volumeShare(baseLevelBytes, baseLevelVolumeShare)
+		step.Bytes += c.store.baseLevelBytes()
 		began := time.Now()
 		c.garbage.copying.Store(true)
 		err = c.compact(ctx, step)
@@ -285,9 +332,6 @@ func (c *scrubber) copyValues(ctx context.Context, dirty tombstones.DirtyBlobs) 
 // writeAheadLogs replaces each of the log instance's write-ahead logs with a new file. Pebble keeps a few old logs for
 // reuse and takes the oldest whenever it needs one, so this stage flushes until every old file is gone.
 func (c *scrubber) writeAheadLogs(ctx context.Context) error {
-	if c.name != logName {
-		return nil
-	}
 	fs := c.store.engines[0] // the log instance's file system, since that instance is opened first
 	fs.ReplaceLogs(true)
 	defer fs.ReplaceLogs(false)
@@ -318,7 +362,7 @@ func (c *scrubber) leftovers(ctx context.Context) error {
 	}
 	exports := c.store.spool.pinningExports()
 	err = c.until(ctx, func() (bool, error) {
-		if c.name == stateName && c.hurry() {
+		if c.name == stateName && c.OutOfTime() {
 			c.store.interruptForErasure(exports)
 		}
 		version, err := tombstones.Current(c.db)

@@ -46,7 +46,7 @@ func TestScrubBesideFlushes(t *testing.T) {
 	f.storeBeside(numbered('q', 1), secret)
 	f.change(func(b *storage.Batch) error { return b.Delete(numbered('q', 1)) })
 	scrubbed := make(chan error)
-	go func() { scrubbed <- f.store.Scrub(t.Context(), always) }()
+	go func() { scrubbed <- f.scrub(t.Context(), always) }()
 	for {
 		select {
 		case <-time.After(time.Millisecond):
@@ -79,7 +79,7 @@ func TestScrubOfAFileFromTheFuture(t *testing.T) {
 		kept := content(t, f.store, 1)
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 		defer cancel()
-		must(t, f.store.Scrub(ctx, always))
+		must(t, f.scrub(ctx, always))
 		if files := f.filesWith(secret); len(files) > 0 {
 			t.Errorf("%v hold the value", files)
 		}
@@ -111,7 +111,7 @@ func TestScrubLeavesUnchangedTablesAlone(t *testing.T) {
 		}
 		first, last := numbered('a', 1), numbered('z', 1)
 		f.change(func(b *storage.Batch) error { return errors.Join(b.Set(first, secret), b.Set(last, secret)) })
-		must(t, f.store.Scrub(t.Context(), always)) // moves everything to the last level
+		must(t, f.scrub(t.Context(), always)) // moves everything to the last level
 		tables := func() []string {
 			names, err := f.opts.FS.List(f.opts.FS.PathJoin(f.opts.Dir, "state"))
 			must(t, err)
@@ -119,7 +119,7 @@ func TestScrubLeavesUnchangedTablesAlone(t *testing.T) {
 		}
 		before := tables()
 		f.change(func(b *storage.Batch) error { return errors.Join(b.Delete(first), b.Delete(last)) })
-		must(t, f.store.Scrub(t.Context(), always))
+		must(t, f.scrub(t.Context(), always))
 		if files := f.filesWith(secret); len(files) > 0 {
 			t.Errorf("%v hold the deleted value", files)
 		}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"io"
 	"math/rand/v2"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -17,6 +18,15 @@ import (
 )
 
 func always() bool { return true }
+
+// scrub scrubs group 1, and the log.
+func (f *filledStore) scrub(ctx context.Context, hurry func() bool) error {
+	u := storage.Urgency{Hurry: hurry, OutOfTime: hurry}
+	if err := f.store.ScrubState(ctx, []uint32{1}, u); err != nil {
+		return err
+	}
+	return f.store.ScrubLog(ctx, u)
+}
 
 // secretOf returns bytes that do not compress, so that a file holds them as they are.
 func secretOf(size int) []byte {
@@ -82,7 +92,7 @@ func TestScrubRemovesWhatWasDeleted(t *testing.T) {
 					if len(f.filesWith(secret)) == 0 {
 						t.Fatal("the value is gone without a scrub")
 					}
-					must(t, f.store.Scrub(t.Context(), always))
+					must(t, f.scrub(t.Context(), always))
 					if files := f.filesWith(secret); len(files) > 0 {
 						t.Errorf("%v hold the value of %d bytes", files, size)
 					}
@@ -117,7 +127,7 @@ func TestScrubRemovesTruncatedEntries(t *testing.T) {
 		if f.after(time.Minute); len(f.filesWith(secret)) == 0 {
 			t.Fatal("the entry is gone without a scrub")
 		}
-		must(t, f.store.Scrub(t.Context(), always))
+		must(t, f.scrub(t.Context(), always))
 		if files := f.filesWith(secret); len(files) > 0 {
 			t.Errorf("%v hold the entry", files)
 		}
@@ -142,11 +152,65 @@ func TestScrubWaitsForAnExportUnlessItHurries(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 		defer cancel()
 		never := func() bool { return false }
-		wantErr(t, f.store.Scrub(ctx, never), context.DeadlineExceeded)
+		wantErr(t, f.scrub(ctx, never), context.DeadlineExceeded)
 		_, err = io.ReadAll(e)
 		must(t, err)
-		must(t, f.store.Scrub(t.Context(), never)) // an export that was read to its end pins nothing
+		must(t, f.scrub(t.Context(), never)) // an export that was read to its end pins nothing
 		must(t, e.Close())
+	})
+}
+
+func TestScrubLeavesTheTablesOfOtherGroups(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := &filledStore{t: t, opts: storagetest.Options(t, vfs.NewMem()), applied: 1}
+		f.opts.TableBytes = 64 << 10
+		f.store = storagetest.Open(t, f.opts)
+		noise := rand.NewChaCha8([32]byte{})
+		// writeOther spreads small values, which stay in the tables, over the whole range of group 2.
+		writeOther := func(applied uint64, count int) {
+			b := f.store.State(2).NewBatch()
+			for range count {
+				value := make([]byte, 200)
+				_, _ = noise.Read(value)
+				must(t, b.Set(value[:8], value))
+			}
+			commitAt(t, b, applied)
+		}
+		writeOther(1, 40_000)
+		key, secret := numbered('q', 1), secretOf(100)
+		f.change(func(b *storage.Batch) error { return b.Set(key, secret) })
+		f.store.CompactState(t)
+		writeOther(2, 500)
+		f.change(func(b *storage.Batch) error { return b.Delete(key) })
+
+		before := f.store.Metrics().State
+		must(t, f.scrub(t.Context(), always))
+		if files := f.filesWith(secret); len(files) > 0 {
+			t.Errorf("%v hold the value", files)
+		}
+		if written := f.store.Metrics().State.CompactedBytes - before.CompactedBytes; written > before.DiskBytes/2 {
+			t.Errorf("the scrub wrote %d bytes of a state of %d", written, before.DiskBytes)
+		}
+	})
+}
+
+func TestScrubInAHurryAsksALongReadToGiveUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newSmallStore(t)
+		snapshot := f.store.State(0).NewSnapshot()
+		f.change(func(b *storage.Batch) error { return b.Delete([]byte("one/000007")) })
+		var hurry atomic.Bool
+		scrubbed := make(chan error, 1)
+		go func() { scrubbed <- f.scrub(t.Context(), hurry.Load) }()
+		if time.Sleep(time.Hour); snapshot.DelaysScrub() {
+			t.Error("a scrub that has time asks the read to give up")
+		}
+		hurry.Store(true)
+		if time.Sleep(time.Second); !snapshot.DelaysScrub() {
+			t.Error("a scrub in a hurry does not ask the read to give up")
+		}
+		must(t, snapshot.Close())
+		must(t, <-scrubbed)
 	})
 }
 

@@ -31,6 +31,8 @@ type State struct {
 	generation atomic.Uint64 // committed batches and installs; detects a batch that works on stale reads
 	replaced   atomic.Uint64 // installs and removals begun; detects a Snapshot from before one
 	reads      atomic.Uint64 // see Metrics.RecordsRead
+	size       atomic.Uint64 // see FlushedBytes
+	sizedAt    atomic.Uint64 // the value of durable when size was measured
 	batches    sync.Pool
 	unsampled  [256]uint8 // per kind of key, deletions until noteDelete samples one; used only by the open batch
 }

@@ -142,10 +142,10 @@ func (s *Store) open() error {
 	engineOf(s).cache = newBlockCache(s.opts)
 	engineOf(s).files = pebble.NewFileCache(fileCacheShards, s.opts.OpenTables)
 	var err error
-	if engineOf(s).log, err = openInstance(fs.PathJoin(dir, logName), logOptions(s)); err != nil {
+	if engineOf(s).log, err = s.openInstance(fs.PathJoin(dir, logName), logOptions(s)); err != nil {
 		return err
 	}
-	if engineOf(s).state, err = openInstance(fs.PathJoin(dir, stateName), stateOptions(s)); err != nil {
+	if engineOf(s).state, err = s.openInstance(fs.PathJoin(dir, stateName), stateOptions(s)); err != nil {
 		return err
 	}
 	if s.opts.FS == nil {
@@ -174,8 +174,25 @@ func (s *Store) open() error {
 }
 
 // openInstance opens one Pebble database and classifies why it cannot.
-func openInstance(path string, o *pebble.Options) (*pebble.DB, error) {
-	db, err := pebble.Open(path, o)
+func (s *Store) openInstance(path string, o *pebble.Options) (*pebble.DB, error) {
+	var db *pebble.DB
+	opened := make(chan error, 1)
+	go func() {
+		var err error
+		db, err = pebble.Open(path, o)
+		opened <- err
+	}()
+	var err error
+	select {
+	case err = <-opened:
+	case <-s.health.failedCh:
+		// Pebble repeats a failing flush of its recovered memtable for ever. The process must stop anyway.
+		select {
+		case err = <-opened:
+		case <-time.After(abandonLimit):
+			return nil, s.Failed()
+		}
+	}
 	switch {
 	case err == nil:
 		return db, nil

@@ -19,8 +19,8 @@ const (
 	// that change have that size too, so a scrub rewrites most blob files once. A limit of 1 KiB would avoid that, but
 	// small webhooks would cost a tenth more.
 	separateFrom = 256
-	// blobDepth is how many blob files a table's values may be spread over before a compaction gathers them. It can be
-	// high because keys rise with time, so neighbouring keys share a file at any depth.
+	// blobDepth is how many blob files a table's values may be spread over before a compaction gathers them. A flush
+	// writes the values of all customers to one file, so the table of a small customer soon refers to that many.
 	blobDepth = 100
 	// Pebble rewrites a blob file with unused values once the file has the given age, provided that the unused share of
 	// all blob files exceeds the given ratio. An erasure waits for stateBlobAge. logBlobAge is even shorter, because
@@ -29,17 +29,22 @@ const (
 	logBlobAge, logBlobGarbage     = 2 * time.Second, 0.30
 	urgentBlobGarbage              = 0.05
 
-	// baseLevelBytes bounds Pebble's base level, the first below L0. A compaction rewrites that level as a whole, so it
-	// must fit into the free space of a small volume.
-	baseLevelBytes       = 64 << 20
+	// baseLevelTables bounds Pebble's base level, the first below L0. A compaction rewrites that level as a whole, so
+	// it must fit into the free space of a small volume.
+	baseLevelTables      = 32
 	baseLevelVolumeShare = 32
 
+	stateCompactions = 2    // at a time
 	stopWritesTables = 1000 // so high that L0 never stops writes; Metrics.ReadAmp shows its growth
 	// maxLogMemTable caps the log's memtable. Entries are written once and in order, so a larger memtable saves no
 	// work, and with a small one Pebble starts reusing write-ahead logs early.
 	maxLogMemTable    = 8 << 20
 	truncateFlushWait = 10 * time.Second
 )
+
+func (s *Store) baseLevelBytes() uint64 {
+	return s.volumeShare(baseLevelTables*uint64(s.opts.TableBytes), baseLevelVolumeShare)
+}
 
 // commonOptions holds what log and state share. Chosen for two cores and many small writes.
 func commonOptions(s *Store, name string) *pebble.Options {
@@ -51,7 +56,7 @@ func commonOptions(s *Store, name string) *pebble.Options {
 		MemTableSize:                s.opts.MemTableBytes,
 		MemTableStopWritesThreshold: 4,
 		L0StopWritesThreshold:       stopWritesTables,
-		LBaseMaxBytes:               int64(s.volumeShare(baseLevelBytes, baseLevelVolumeShare)),
+		LBaseMaxBytes:               int64(s.baseLevelBytes()),
 		ErrorIfNotExists:            s.identity.ready,
 	}
 	listener := newListener(s, name)
@@ -89,6 +94,7 @@ func logOptions(s *Store) *pebble.Options {
 func stateOptions(s *Store) *pebble.Options {
 	o := commonOptions(s, stateName)
 	o.DisableWAL = true
+	o.TargetFileSizes[0] = s.opts.TableBytes
 	// A flush overlaps every group's newest tables, so each compaction of L0 rewrites those tables, and should be rare.
 	// Pebble counts each sublevel of L0 twice, so with a threshold of 16 a compaction waits for eight flushes.
 	o.L0CompactionThreshold = 16
@@ -97,7 +103,7 @@ func stateOptions(s *Store) *pebble.Options {
 	// tables with the many tombstones that retention writes.
 	o.Experimental.TombstoneDenseCompactionThreshold = 0.5
 	o.Experimental.ValueSeparationPolicy = blobPolicy(s, &s.reclaim.state, stateBlobAge, stateBlobGarbage)
-	o.CompactionConcurrencyRange = func() (int, int) { return 1, 2 }
+	o.CompactionConcurrencyRange = func() (int, int) { return 1, stateCompactions }
 	o.Experimental.SpanPolicyFunc = engineOf(s).cuts.Policy
 	o.Experimental.IngestSplit = func() bool { return true }
 	tuneStateTables(o)

@@ -2,6 +2,7 @@ package storage
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -90,7 +91,8 @@ func (r *Report) inGroup(where string, group uint32, err error) {
 // gap, and that the whole state can be read.
 //
 // Verify does not stop at the first problem, but lists all in the Report. progress may be nil. An error means that
-// Verify could not check at all: ErrLocked, ErrFormatVersion, a missing directory, or the context's error.
+// Verify could not check at all: ErrLocked, ErrFormatVersion, a missing directory, a failure of the machine, or the
+// context's error.
 func Verify(ctx context.Context, dir string, progress func(Progress), checks ...GroupCheck) (Report, error) {
 	return VerifyFS(ctx, vfs.Default, dir, progress, checks...)
 }
@@ -111,7 +113,18 @@ func VerifyFS(
 		return v.report, err
 	}
 	err := v.run()
-	return v.report, errors.Join(err, lock.lock.Close())
+	return v.report, errors.Join(cmp.Or(err, v.machineFailure()), lock.lock.Close())
+}
+
+// machineFailure returns the first problem that the machine has caused, such as a lack of open files. After one, the
+// other problems prove nothing about the data either.
+func (v *verifier) machineFailure() error {
+	for _, p := range v.report.Problems {
+		if cause := machineFailureIn(p.Err); cause != nil {
+			return fmt.Errorf("%s in %s cannot be checked: %w", p.Where, v.dir, cause)
+		}
+	}
+	return nil
 }
 
 // depth says how much a verifier reads. Each depth includes the checks of the next.
@@ -221,7 +234,11 @@ func (v *verifier) try(where string, check func() error) (ok bool) {
 
 func catchPanic(read func() error) (err error) {
 	defer func() {
-		if p := recover(); p != nil {
+		switch p := recover().(type) {
+		case nil:
+		case error:
+			err = fmt.Errorf("cannot be read: %w", p) // the cause tells damage from a failure of the machine
+		default:
 			err = fmt.Errorf("cannot be read: %v", p)
 		}
 	}()
@@ -332,6 +349,7 @@ func readOnlyOptions(inner vfs.FS) *pebble.Options {
 		ErrorIfNotExists:   true,
 		FormatMajorVersion: formatMajor,
 		Logger:             silentLogger{},
+		MaxOpenFiles:       1, // Pebble raises it to its minimum, which fits a low limit of open files
 		// checkFiles replaces Pebble's own check of the files, because it names each damaged file and covers blob files
 		// too.
 		DisableConsistencyCheck: true,

@@ -25,6 +25,36 @@ type Erased struct {
 	At    policy.Time `json:"at"`
 	// UrgentIndex is the log index at which the last urgent erasure ended.
 	UrgentIndex uint64 `json:"urgent_index,omitempty"`
+	// InShard has, by shard, the index of the last erasure that visited it. Everywhere is the index of the last erasure
+	// from before apply version 15, which did not record its shards.
+	InShard    []uint64 `json:"in_shard,omitempty"`
+	Everywhere uint64   `json:"everywhere,omitempty"`
+}
+
+// LastIn returns the index of the last erasure whose content a shard can have held, or 0. A namespace's erasure visits
+// every shard that the namespace has ever used.
+func (e *Erased) LastIn(shard uint16) uint64 {
+	switch {
+	case len(e.InShard) == 0:
+		return e.Index
+	case int(shard) < len(e.InShard):
+		return max(e.Everywhere, e.InShard[shard])
+	}
+	return e.Everywhere
+}
+
+func (e *Erased) noteShards(o *Operation) {
+	if len(e.InShard) == 0 {
+		e.Everywhere = e.Index
+	}
+	for _, t := range o.Targets {
+		for len(e.InShard) < int(t.Group) {
+			e.InShard = append(e.InShard, 0)
+		}
+		if t.Group != ControlGroup {
+			e.InShard[t.Group-1] = o.ErasedIndex
+		}
+	}
 }
 
 // GetErased reads the Erased record. The record is zero if no stream entry was erased since apply version 10.
@@ -41,6 +71,9 @@ func recordErasureEnd(m *meta, o *Operation) {
 		return
 	}
 	o.ErasedIndex = m.index
+	if m.version.Has(rules.ErasedShards) {
+		m.Erased.noteShards(o)
+	}
 	m.Erased.Index = m.index
 	m.Erased.At = m.Clock
 	if o.Work.Urgent {

@@ -11,8 +11,6 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-
-	"github.com/sealane/sealane/storage"
 )
 
 const (
@@ -26,6 +24,8 @@ const (
 	// largest cluster.
 	mostReserve = 1024
 	mostPeers   = 512
+	// mostTables is enough for a state of several hundred gigabytes.
+	mostTables = 16384
 	// shedRemembered is how long Shedding reports a closed connection, and the least time between two log lines.
 	shedRemembered = time.Minute
 )
@@ -69,7 +69,7 @@ func Divide(limit int, log *slog.Logger) *Budget {
 	b.Webhooks = max(min(limit-keptFromWebhooks, limit/2), min(fewestWebhooks, limit/4))
 	b.Brokers = b.Webhooks / 4
 	rest := limit - b.Webhooks - b.Brokers
-	b.Tables = min(rest/4, storage.DefaultOpenTables)
+	b.Tables = min(rest/4, mostTables)
 	reserve := min(rest/4, mostReserve)
 	b.Peers = newPool(min(rest/8, mostPeers), b.noteShed)
 	b.Clients = newPool(rest-b.Tables-reserve-b.Peers.size, b.noteShed)

@@ -29,6 +29,8 @@ type Plan struct {
 	Requests             int64 // large request bodies; each is copied about four times on its way into the state
 	Deliveries           int64 // payloads in flight to receivers
 	StreamWindow         int64 // what an HTTP/2 client may send before it is read
+
+	OpenTables int // files that the store keeps open, each with a few kilobytes of memory
 }
 
 // NewPlan divides the configured limit, or else that of the cgroup or the machine.
@@ -47,6 +49,7 @@ func NewPlan(cfg *config.Config) Plan {
 		Requests:       min(limit/24, 48<<20),
 		Deliveries:     min(limit/16, max(limit/256, 96<<20)),
 		StreamWindow:   min(max(limit/8192, 64<<10), 1<<20),
+		OpenTables:     int(limit / (256 << 10)),
 	}
 }
 

@@ -3,7 +3,6 @@ package scrub
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -18,39 +17,33 @@ import (
 // stepWithin bounds the wait for a shard's leader, and for the replica here to catch up with it.
 const stepWithin = time.Minute
 
-// waitForMembers is how long even an urgent scrub waits for members that lack the log entries which it must remove.
-// Without this wait, a node that is only restarting would have to be sent the state of every shard. That node would
-// then scrub again, and cause the same transfer for the next node of a rolling restart.
-const waitForMembers = catalog.EraseFilesUrgentlyWithin / 3
-
 // firstMemberPause is short, because a healthy follower is often a moment behind.
 const firstMemberPause = 100 * time.Millisecond
 
-// cutLogs makes every shard replica on this node apply the finished erasures, and truncate its Raft log up to them.
-func (s *Scrubber) cutLogs(ctx context.Context) error {
-	if _, refilling := s.store.Refill(); refilling {
-		return errors.New("its damaged files are kept until it is refilled")
-	}
+// cut says through which index a group's log must be truncated.
+type cut struct {
+	group   uint32
+	through uint64
+}
+
+// chooseCuts makes this node's replicas of some groups apply the finished erasures. The cuts of all are chosen at once,
+// so that one round of the log archive covers them.
+func (s *Scrubber) chooseCuts(ctx context.Context, groups []uint32) (cuts []cut, err error) {
 	stored, err := s.store.Groups()
 	if err != nil {
-		return err
+		return nil, err
 	}
-	// The control group has no payloads.
-	stored = slices.DeleteFunc(stored, func(number uint32) bool { return number == catalog.ControlGroup })
-	// Choose the cuts of all shards first. One round of the log archive then covers them all.
-	through := make([]uint64, len(stored))
-	for i, number := range stored {
-		if through[i], err = s.catchUp(ctx, number); err != nil {
-			return fmt.Errorf("%s: %w", catalog.GroupName(number), err)
+	for _, number := range stored {
+		if !slices.Contains(groups, number) {
+			continue
 		}
-	}
-	for i, number := range stored {
-		if err := s.cutLog(ctx, number, through[i]); err != nil {
-			return fmt.Errorf("%s: %w", catalog.GroupName(number), err)
+		through, err := s.catchUp(ctx, number)
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", catalog.GroupName(number), err)
 		}
+		cuts = append(cuts, cut{group: number, through: through})
 	}
-	s.waitedForMembers = 0
-	return nil
+	return cuts, nil
 }
 
 func (s *Scrubber) cutLog(ctx context.Context, number uint32, through uint64) error {
@@ -74,7 +67,7 @@ func (s *Scrubber) cutLog(ctx context.Context, number uint32, through uint64) er
 		}
 	}
 	for {
-		if s.mustHurry() {
+		if s.outOfTime() {
 			log.DropPins(through)
 		}
 		if err := g.ShrinkLog(ctx, through, true); err != nil {
@@ -84,7 +77,7 @@ func (s *Scrubber) cutLog(ctx context.Context, number uint32, through uint64) er
 			return err
 		}
 		s.report("it keeps the log of %s for a replica that is being filled", catalog.GroupName(number))
-		if s.mustHurry() {
+		if s.outOfTime() {
 			s.store.InterruptExports()
 		}
 		if err := wait.Pause(ctx, checkEvery); err != nil {
@@ -97,8 +90,7 @@ func (s *Scrubber) cutLog(ctx context.Context, number uint32, through uint64) er
 // no more waiting.
 func (s *Scrubber) awaitMembers(ctx context.Context, number uint32, g *replication.Group, index uint64) error {
 	pause := firstMemberPause
-	for !s.mustHurry() || s.waitedForMembers < waitForMembers {
-		began := time.Now()
+	for !s.outOfTime() {
 		switch {
 		case s.groups.Archived(number) < index:
 			s.report("it waits until the log of %s is archived", catalog.GroupName(number))
@@ -111,7 +103,6 @@ func (s *Scrubber) awaitMembers(ctx context.Context, number uint32, g *replicati
 			return err
 		}
 		pause = min(2*pause, checkEvery)
-		s.waitedForMembers += time.Since(began)
 	}
 	return nil
 }

@@ -2,9 +2,9 @@
 //
 // An erasure only deletes keys from the state. The bytes stay in each shard's Raft log, and in files that Pebble has
 // not rewritten. The control group records the index at which the last erasure ended (catalog.Erased), and each node
-// notes the index through which it has scrubbed. While the control group's index is higher, the node truncates its logs
-// (logs.go) and has its store rewrite the files. No node tells another what to do, so one that was away catches up by
-// itself.
+// notes the index through which it has scrubbed. While the control group's index is higher, the node has its store
+// rewrite the files of the shards in which the erasures have worked, and truncates their logs (logs.go). No node tells
+// another what to do, so one that was away catches up by itself.
 package scrub
 
 import (
@@ -27,11 +27,15 @@ const (
 	// checkEvery is how often the scrubber checks for new erasures. The delay also lets a relay command that was in
 	// flight during an erasure reach its shard's log before that log is truncated.
 	checkEvery = 10 * time.Second
-	// scrubEvery is the least time between two scrubs that are not urgent. Each rewrites much of the node's data.
+	// scrubEvery is the least time between two scrubs that are not urgent. Each may rewrite many files.
 	scrubEvery = catalog.EraseFilesWithin / 2
 	// yieldFor is how long the scrub for a non-urgent erasure yields to snapshot transfers, lagging replicas and other
 	// disk work.
 	yieldFor = catalog.EraseFilesWithin * 3 / 4
+	// patience is for how long even an urgent scrub spares the transfers of states, and the log that a member or the
+	// archive lacks. Without it, a node that is only restarting would have to be sent the state of each shard. That
+	// node would then scrub again, and cause the same transfer for the next node of a rolling restart.
+	patience = catalog.EraseFilesUrgentlyWithin * 2 / 3
 	// suspectFor is how long after an erasure a newly received replica causes another scrub. The replica may contain
 	// the erased bytes, if its source node has not scrubbed yet.
 	suspectFor = 2 * catalog.EraseFilesWithin
@@ -56,9 +60,8 @@ type Scrubber struct {
 	owed, urgent waitTimer
 	doing        atomic.Pointer[string] // what the scrub waits for, or why it has failed
 
-	// waitedForMembers is the time spent in awaitMembers since the logs were last cut, summed over all groups and
-	// failed attempts. Only the running scrub uses it.
-	waitedForMembers time.Duration
+	// triedSince is when the first scrub since the last successful one began, or zero. Only the running scrub uses it.
+	triedSince time.Time
 
 	// These belong to the goroutine of Run.
 	done      goal       // the erasures that this node reports as scrubbed
@@ -152,17 +155,62 @@ func (s *Scrubber) startIfDue(ctx context.Context) error {
 	s.running = running
 	s.last = wanted
 	s.lastBegan = time.Now()
-	go func() { running <- s.scrub(ctx) }()
+	scrubbed := s.done.index
+	go func() { running <- s.scrub(ctx, scrubbed) }()
 	return nil
 }
 
-func (s *Scrubber) scrub(ctx context.Context) error {
-	if err := s.cutLogs(ctx); err != nil {
+// scrub removes the erasures after an index from the files. The logs come last, so that members and the archive have
+// as much time as possible to get their entries.
+func (s *Scrubber) scrub(ctx context.Context, scrubbed uint64) error {
+	if _, refilling := s.store.Refill(); refilling {
+		return errors.New("its damaged files are kept until it is refilled")
+	}
+	groups, err := s.groupsToScrub(scrubbed)
+	if err != nil {
 		return err
+	}
+	cuts, err := s.chooseCuts(ctx, groups)
+	if err != nil {
+		return err
+	}
+	if s.triedSince.IsZero() {
+		s.triedSince = time.Now()
 	}
 	s.proc.Log.Info("removing erased data from the files", "urgent", s.urgent.active())
 	s.report("it is rewriting its files")
-	return s.store.Scrub(ctx, s.mustHurry)
+	urgency := storage.Urgency{Hurry: s.mustHurry, OutOfTime: s.outOfTime}
+	if err := s.store.ScrubState(ctx, groups, urgency); err != nil {
+		return err
+	}
+	for _, c := range cuts {
+		if err := s.cutLog(ctx, c.group, c.through); err != nil {
+			return fmt.Errorf("%s: %w", catalog.GroupName(c.group), err)
+		}
+	}
+	s.report("it is rewriting its log")
+	if err := s.store.ScrubLog(ctx, urgency); err != nil {
+		return err
+	}
+	s.triedSince = time.Time{}
+	return nil
+}
+
+// groupsToScrub returns the shards in which an erasure has worked after an index. The files may also have the remains
+// of a replica that has left this node, so it does not matter which of them are stored here.
+func (s *Scrubber) groupsToScrub(scrubbed uint64) (groups []uint32, err error) {
+	control := s.groups.ControlState()
+	erased, err := catalog.GetErased(control)
+	if err != nil {
+		return nil, err
+	}
+	cluster, _, err := catalog.GetCluster(control)
+	for shard := range uint16(cluster.Shards) {
+		if erased.LastIn(shard) > scrubbed {
+			groups = append(groups, group.Of(shard))
+		}
+	}
+	return groups, err
 }
 
 func (s *Scrubber) scrubEnded(err error) error {
@@ -245,6 +293,13 @@ func (s *Scrubber) follow() (goal, error) {
 // mustHurry reports whether the scrub must stop yielding to other work, because an erasure is urgent or near its
 // deadline.
 func (s *Scrubber) mustHurry() bool { return s.urgent.active() || s.owed.longerThan(yieldFor) }
+
+// outOfTime reports whether the running scrub may no longer wait for other nodes. An urgent erasure that has
+// already waited behind another scrub leaves them only a minute.
+func (s *Scrubber) outOfTime() bool {
+	tried := time.Since(s.triedSince)
+	return s.mustHurry() && tried >= patience || s.urgent.longerThan(patience) && tried >= time.Minute
+}
 
 // Fault returns a warning if this node's files still hold erased data after the erasure's deadline, and otherwise nil.
 func (s *Scrubber) Fault() *peerv1.Fault {

@@ -1,6 +1,8 @@
 package tombstones
 
 import (
+	"sort"
+
 	"github.com/cockroachdb/pebble/v2"
 )
 
@@ -11,7 +13,7 @@ type Version struct {
 	// Blobs has the blob files by their IDs. A rewrite keeps the ID and changes the file's number.
 	Blobs map[uint64]Blob
 
-	tables []referrer
+	tables []referrer // by level, and below the top level in the order of their keys
 }
 
 // Blob describes a blob file.
@@ -25,6 +27,7 @@ type Blob struct {
 // referrer is a table with its references to blob files.
 type referrer struct {
 	info  pebble.SSTableInfo
+	level int
 	blobs []uint64 // the IDs of the blob files that it refers to
 	bytes uint64   // size of the table, including its values in those files
 }
@@ -50,9 +53,9 @@ func Current(db *pebble.DB) (Version, error) {
 		}
 		v := Version{Files: map[uint64]bool{}, Blobs: map[uint64]Blob{}}
 		used := map[uint64]uint64{}
-		for _, level := range current.Levels {
-			for meta := range level.All() {
-				t := referrer{info: pebble.SSTableInfo{TableInfo: meta.TableInfo()}, bytes: meta.Size}
+		for level, tables := range current.Levels {
+			for meta := range tables.All() {
+				t := referrer{info: pebble.SSTableInfo{TableInfo: meta.TableInfo()}, level: level, bytes: meta.Size}
 				for _, ref := range meta.BlobReferences {
 					t.blobs = append(t.blobs, uint64(ref.FileID))
 					t.bytes += ref.EstimatedPhysicalSize
@@ -69,4 +72,26 @@ func Current(db *pebble.DB) (Version, error) {
 		}
 		return v, pin.Close()
 	}
+}
+
+// LargestCompaction returns the most bytes, values included, that moving a table down by one level would merge. The
+// tables of the top level overlap, so they move together.
+func (v Version) LargestCompaction() (most uint64) {
+	var top uint64
+	for i, t := range v.tables {
+		rest := v.tables[i:]
+		below := rest[sort.Search(len(rest), func(j int) bool { return rest[j].level > t.level }):]
+		merged := t.bytes
+		if t.level == 0 {
+			top += t.bytes
+			merged = top
+		}
+		for _, u := range below {
+			if u.level == below[0].level && (t.level == 0 || overlap(&t.info, &u.info)) {
+				merged += u.bytes
+			}
+		}
+		most = max(most, merged)
+	}
+	return most
 }
