@@ -92,7 +92,8 @@ roll:
 backup:
   # s3://bucket/prefix, or a path under /backups. Empty: no backups.
   to: ""
-  every: 24h
+  # Such as 24h. Empty: daily, and up to weekly for a large state.
+  every: ""
   keep: 7
   # The log is archived every 5 s, so that a restore loses seconds. The archive keeps payloads as long as the backups.
   # false turns it off. Unset: see docs/operating/backup.md.

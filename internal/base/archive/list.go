@@ -134,6 +134,30 @@ func (a *Archive) Chains(ctx context.Context) (chains []Chain, err error) {
 	return chains, err
 }
 
+// SizeAfter counts the rounds that follow a round, and their stored bytes.
+func (a *Archive) SizeAfter(ctx context.Context, base Name) (rounds, bytes int64, err error) {
+	folders, _, err := a.folders(ctx)
+	if err != nil {
+		return 0, 0, err
+	}
+	for _, folder := range folders {
+		if folder.folder() < base.folder() {
+			continue
+		}
+		listed, err := a.roundsIn(ctx, folder)
+		if err != nil {
+			return 0, 0, err
+		}
+		for _, r := range listed {
+			if r.Compare(base) > 0 {
+				rounds++
+				bytes += r.bytes
+			}
+		}
+	}
+	return rounds, bytes, nil
+}
+
 // removeAtOnce bounds the concurrent requests of RemoveBefore.
 const removeAtOnce = 8
 

@@ -17,12 +17,12 @@ const maxBackupKeep = 10_000
 func (c Config) validateBackups(v *configProblems) {
 	v.check(!c.BackupContinuous || !c.BackupContinuousOff, "backup-continuous", "must not be both true and false")
 	if c.BackupTo == "" {
-		v.check(c.BackupEvery == 0 || c.BackupEvery == DefaultBackupEvery, "backup-every", "needs backup-to")
+		v.check(c.BackupEvery == 0 || c.BackupEvery == 24*time.Hour, "backup-every", "needs backup-to")
 		v.check(c.BackupKeep == 0 || c.BackupKeep == DefaultBackupKeep, "backup-keep", "needs backup-to")
 		v.check(!c.BackupContinuous, "backup-continuous", "needs backup-to")
 		return
 	}
-	v.check(c.BackupEvery >= time.Second, "backup-every", "must be at least 1s")
+	v.check(c.BackupEvery == 0 || c.BackupEvery >= time.Second, "backup-every", "must be at least 1s")
 	v.check(c.BackupKeep >= 1 && c.BackupKeep <= maxBackupKeep,
 		"backup-keep", fmt.Sprintf("must be from 1 to %d", maxBackupKeep))
 	if s3.IsURL(c.BackupTo) {
@@ -45,7 +45,7 @@ func BackupSettings(c *Config) []string {
 		to, _ = filepath.Abs(to) // the other node has another working directory
 	}
 	settings := []string{"backup-to=" + to}
-	if c.BackupEvery != DefaultBackupEvery {
+	if c.BackupEvery != 0 {
 		settings = append(settings, fmt.Sprint("backup-every=", c.BackupEvery))
 	}
 	if c.BackupKeep != DefaultBackupKeep {

@@ -20,7 +20,7 @@ func TestBackupConfig(t *testing.T) {
 		{"/data-backups", time.Hour, 10_000, "<nil>"},
 		{"", time.Hour, 0, "backup-every needs backup-to"},
 		{"", 0, 3, "backup-keep needs backup-to"},
-		{"/backups", 0, 1, "backup-every must be at least 1s"},
+		{"/backups", time.Millisecond, 1, "backup-every must be at least 1s"},
 		{"/backups", time.Hour, 0, "backup-keep must be from 1 to 10000"},
 		{"/data/backups", time.Hour, 1, "backup-to must be outside data-dir"},
 		{"s3://", time.Hour, 1, "backup-to has an invalid bucket"},

@@ -23,11 +23,10 @@ const (
 	// DefaultDrain bounds the wait of a stopping node for requests in flight. The service files under deploy allow
 	// 60 s, and the rest of that is for the archive's last round and for closing the store.
 	DefaultDrain = 50 * time.Second
-	// DefaultVerifyInterval is the time between two comparisons of a group's replicas.
-	DefaultVerifyInterval = 24 * time.Hour
-	// DefaultBackupEvery and DefaultBackupKeep are the schedule of backups, once they have a location.
-	DefaultBackupEvery = 24 * time.Hour
-	DefaultBackupKeep  = 7
+	// DefaultVerifyInterval lets the time between two comparisons of a group's replicas follow the group's size.
+	DefaultVerifyInterval time.Duration = -1
+	// DefaultBackupKeep is how many scheduled backups are kept.
+	DefaultBackupKeep = 7
 	// DefaultMinFreeBytes is the free space below which a node refuses new messages, so that outcomes can always be
 	// written.
 	DefaultMinFreeBytes = 256 << 20
@@ -74,7 +73,8 @@ type Config struct {
 	// other timeouts between nodes grow with it. 0: two seconds. Key election-timeout.
 	ElectionTimeout time.Duration `koanf:"election-timeout"`
 	// VerifyInterval is the time between two comparisons of each group's replicas while this node leads the control
-	// group, at least a second. 0 turns the schedule off. Key verify-interval.
+	// group, at least a second. 0 turns the schedule off, and DefaultConfig lets it follow the group's size. Key
+	// verify-interval.
 	VerifyInterval time.Duration `koanf:"verify-interval"`
 	// TLSCert, TLSKey and TLSCA are PEM files: this node's certificate and key, and the authority that signed every
 	// node's. With them nodes authenticate each other, and the peer port may listen beyond loopback. Keys tls-cert,
@@ -155,7 +155,8 @@ type Config struct {
 	// BackupTo is the directory or s3://bucket/prefix of scheduled backups. Of the nodes that have it, one takes each
 	// backup. Empty: this node takes none. Key backup-to.
 	BackupTo string `koanf:"backup-to"`
-	// BackupEvery is the time between the starts of two scheduled backups, at least a second. Key backup-every.
+	// BackupEvery is the time between the starts of two scheduled backups, at least a second. 0 means a day, or up to
+	// a week for a large state with a log archive. Key backup-every.
 	BackupEvery time.Duration `koanf:"backup-every"`
 	// BackupKeep is how many complete scheduled backups are kept, 1 to 10000. Key backup-keep.
 	BackupKeep int `koanf:"backup-keep"`
@@ -202,9 +203,8 @@ func DefaultConfig() Config {
 		MaxPayloadBytes: DefaultPayloadBytes,
 		MinFreeBytes:    DefaultMinFreeBytes,
 		DrainTimeout:    DefaultDrain,
-		CacheBytes:      128 << 20,
+		CacheBytes:      1 << 30,
 		VerifyInterval:  DefaultVerifyInterval,
-		BackupEvery:     DefaultBackupEvery,
 		BackupKeep:      DefaultBackupKeep,
 		ElectionTimeout: replication.DefaultElectionTimeout,
 		LogFormat:       "text",

@@ -29,6 +29,8 @@ type Seams struct {
 	// PinnedLogBytes bounds the total size of the logs that the node keeps for other replicas; 0 for the node's own
 	// rule.
 	PinnedLogBytes uint64
+	// LargeBackupBytes is the size from which scheduled backups follow the log archive; 0 for the default.
+	LargeBackupBytes int64
 	// CleanupEvery is the pause between two rounds of clean-up; 0 for the default.
 	CleanupEvery time.Duration
 	// AfterLogSync runs in each synced write of the log, and may pause to simulate a slow disk.

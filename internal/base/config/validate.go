@@ -39,7 +39,7 @@ func (c Config) Validate() error {
 		fmt.Sprintf("must be from 1 to %d", HardPayloadBytes))
 	v.check(c.MinFreeBytes == 0 || c.MinFreeBytes >= MinFreeFloor, "min-free-bytes",
 		fmt.Sprintf("must be 0 to look at nothing, or at least %d", MinFreeFloor))
-	v.check(c.VerifyInterval == 0 || c.VerifyInterval >= time.Second,
+	v.check(c.VerifyInterval == DefaultVerifyInterval || c.VerifyInterval == 0 || c.VerifyInterval >= time.Second,
 		"verify-interval", "must be at least 1s, or 0s for none")
 	electable := c.ElectionTimeout >= replication.MinElectionTimeout &&
 		c.ElectionTimeout <= replication.MaxElectionTimeout

@@ -2,6 +2,7 @@ package plan
 
 import (
 	"slices"
+	"time"
 
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/policy"
@@ -38,6 +39,28 @@ func (v *View) LastCheck(group uint32) (last Check) {
 		}
 	}
 	return last
+}
+
+// ComparisonInterval returns the time between two comparisons of a group whose largest replica has a size. A negative
+// setting lets it follow that size, because a comparison reads the whole state, of which little is new in a large one.
+func ComparisonInterval(setting time.Duration, stateBytes uint64) time.Duration {
+	const bytesPerDay, mostDays = 64 << 20, 7
+	if setting >= 0 {
+		return setting
+	}
+	return time.Duration(min(max(stateBytes/bytesPerDay, 1), mostDays)) * 24 * time.Hour
+}
+
+// StateBytes returns the size of a group's largest replica.
+func (v *View) StateBytes(group uint32) (most uint64) {
+	for i := range v.Observed {
+		for j := range v.Observed[i].Groups {
+			if g := &v.Observed[i].Groups[j]; g.Group == group {
+				most = max(most, g.Bytes)
+			}
+		}
+	}
+	return most
 }
 
 // Comparisons returns a CompareDigests step for each group that has a leader, and either several members or a mismatch

@@ -2,6 +2,7 @@ package plan_test
 
 import (
 	"testing"
+	"time"
 
 	"github.com/sealane/sealane/internal/catalog/plan"
 )
@@ -32,6 +33,19 @@ func TestComparisonsWaitForAFill(t *testing.T) {
 		}
 		if got := len(plan.Comparisons(v)); got != c.want {
 			t.Errorf("%s: %d groups may be compared, want %d", name, got, c.want)
+		}
+	}
+}
+
+func TestComparisonsOfALargeGroupAreRarer(t *testing.T) {
+	const day = 24 * time.Hour
+	for _, c := range []struct {
+		setting time.Duration
+		bytes   uint64
+		want    time.Duration
+	}{{-1, 0, day}, {-1, 200 << 20, 3 * day}, {-1, 8 << 30, 7 * day}, {day, 8 << 30, day}, {0, 8 << 30, 0}} {
+		if got := plan.ComparisonInterval(c.setting, c.bytes); got != c.want {
+			t.Errorf("%+v: %s", c, got)
 		}
 	}
 }

@@ -74,6 +74,7 @@ type GroupView struct {
 	CommitAsked uint64
 	Check       Check  // the newest comparison of digests that this replica has received
 	Hashed      uint64 // the bytes that the replica has hashed for digests
+	Bytes       uint64 // about the size of its state on disk
 }
 
 // Member is one member of a Raft configuration.

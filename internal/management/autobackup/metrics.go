@@ -16,8 +16,9 @@ var (
 	ageMetric = prometheus.NewDesc("sealane_backup_age_seconds",
 		"Time since the cluster's newest good scheduled backup began; +Inf without one. Absent without backup-to.", nil,
 		nil)
-	intervalMetric = prometheus.NewDesc("sealane_backup_interval_seconds", "The setting backup-every.", nil, nil)
-	runningMetric  = prometheus.NewDesc("sealane_backup_running",
+	intervalMetric = prometheus.NewDesc("sealane_backup_interval_seconds",
+		"Time from the start of the newest scheduled backup until the next is due.", nil, nil)
+	runningMetric = prometheus.NewDesc("sealane_backup_running",
 		"1 while this node takes a scheduled backup.", nil, nil)
 	failuresMetric = prometheus.NewDesc("sealane_backup_failures_total",
 		"Times that this node failed to list, take or remove scheduled backups.", nil, nil)
@@ -44,7 +45,7 @@ func (s *Scheduler) Collect(ch chan<- prometheus.Metric) {
 		running = 1
 	}
 	ch <- prometheus.MustNewConstMetric(ageMetric, prometheus.GaugeValue, age)
-	ch <- prometheus.MustNewConstMetric(intervalMetric, prometheus.GaugeValue, s.cfg.BackupEvery.Seconds())
+	ch <- prometheus.MustNewConstMetric(intervalMetric, prometheus.GaugeValue, s.interval().Seconds())
 	ch <- prometheus.MustNewConstMetric(runningMetric, prometheus.GaugeValue, running)
 	ch <- prometheus.MustNewConstMetric(failuresMetric, prometheus.CounterValue, float64(s.failures.Load()))
 }
@@ -68,10 +69,10 @@ func (s *Scheduler) Faults() (faults []*peerv1.Fault) {
 	if cause == "" && s.proc.BackupSchedule.Load().GetRunning() {
 		cause = "; node " + node + " is still taking one"
 	}
-	settled := time.Since(s.proc.Started) > min(2*s.cfg.BackupEvery, firstBackupWithin) && !s.groups.AwaitsResume.Load()
-	if s.cfg.BackupTo != "" && settled && time.Since(time.Unix(0, newest)) > 2*s.cfg.BackupEvery {
+	settled := time.Since(s.proc.Started) > min(2*s.interval(), firstBackupWithin) && !s.groups.AwaitsResume.Load()
+	if s.cfg.BackupTo != "" && settled && time.Since(time.Unix(0, newest)) > 2*s.interval() {
 		faults = append(faults, finding.Fault(finding.BackupOverdue,
-			"there is no good backup from the last %s%s", 2*s.cfg.BackupEvery, cause))
+			"there is no good backup from the last %s%s", 2*s.interval(), cause))
 	}
 	return faults
 }

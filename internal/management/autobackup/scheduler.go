@@ -2,9 +2,9 @@
 //
 // Every node with backup-to runs a Scheduler. The schedulers agree on which node takes a backup through the periodic
 // Hello calls between peers (turn.go). A backup is due when the newest good backup in the location (tracker.go) is
-// older than backup-every. The schedule is stored nowhere else, so neither a restart nor a change of leader shifts it.
-// An extra backup is due when the log archive has begun a chain that has no base. backup.Series decides which files are
-// written and removed. No failure in this package stops the node.
+// older than the interval (interval.go). The schedule is stored nowhere else, so neither a restart nor a change of
+// leader shifts it. An extra backup is due when the log archive has begun a chain that has no base. backup.Series
+// decides which files are written and removed. No failure in this package stops the node.
 package autobackup
 
 import (
@@ -42,9 +42,9 @@ const (
 	lastRetry  = time.Hour
 	// bytesPerSecond throttles a scheduled backup, so that most of the disk's bandwidth remains for deliveries.
 	bytesPerSecond = 64 << 20
-	// shortInterval is the backup-every below which a warning is logged, because streams then have little time to be
-	// trimmed between two backups.
-	shortInterval = 5 * time.Minute
+	// The last step of a deletion needs a moment without a running backup. So the next backup waits for a quarter of
+	// the time that the last one took, up to longestRest.
+	longestRest = 30 * time.Second
 	// extraEvery is the least time between two extra backups, so that an archive which keeps breaking does not keep the
 	// cluster busy with backups.
 	extraEvery = time.Hour
@@ -60,6 +60,7 @@ type Scheduler struct {
 	archiver       *archiver.Archiver
 	failures       atomic.Uint64
 	newest         atomic.Int64          // start of the cluster's newest good backup, in Unix nanoseconds; 0 if none
+	every          atomic.Int64          // see interval
 	failure        atomic.Pointer[error] // of the last attempt; nil unless it failed
 	removalFailure atomic.Pointer[removalFailure]
 
@@ -74,6 +75,8 @@ type Scheduler struct {
 	running  bool
 	backoff  time.Duration // pause before a failed backup is tried again; 0 if the last attempt did not fail
 	retryAt  time.Time
+
+	postponed postponement
 }
 
 // removalFailure records that old files could not be removed from the backup location. It is reported until any node
@@ -90,6 +93,7 @@ func New(proc *process.Process, others *peers.Peers, groups *group.Set, a *archi
 	if s.cfg.BackupTo != "" {
 		s.log = proc.Log.With("backup_to", s.cfg.BackupTo)
 		s.emptied = map[string]bool{}
+		s.every.Store(int64(s.shortestInterval()))
 		s.known = backupTracker{
 			self:    s.cfg.NodeID,
 			shared:  strings.HasPrefix(s.cfg.BackupTo, "s3://"),
@@ -105,10 +109,6 @@ func (s *Scheduler) Start(cluster sealanev1.ClusterServiceServer, stopping <-cha
 	if s.cfg.BackupTo == "" {
 		return
 	}
-	if s.cfg.BackupEvery < shortInterval {
-		s.log.Warn("backup-every is short: streams with push subscriptions are not trimmed during a backup, " +
-			"nor for two minutes after it")
-	}
 	s.source = localSource(cluster)
 	ctx, cancel := context.WithCancel(s3.WithWaits(s.proc.Running, s.retryLogger()))
 	s.proc.Background.Go(func() {
@@ -122,7 +122,7 @@ func (s *Scheduler) Start(cluster sealanev1.ClusterServiceServer, stopping <-cha
 		for ctx.Err() == nil {
 			s.checkSchedule(ctx)
 			// The jitter breaks the tie between two nodes that have just yielded the backup to each other.
-			most := min(s.cfg.BackupEvery/4, checkEvery)
+			most := min(s.shortestInterval()/4, checkEvery)
 			wait.Idle(ctx, nil, most/2+rand.N(most/2))
 		}
 	})
@@ -152,7 +152,7 @@ func (s *Scheduler) checkSchedule(ctx context.Context) {
 	case err != nil:
 		s.failures.Add(1)
 		s.failure.Store(&err)
-		s.backoff = backoff.Next(s.backoff, firstRetry, min(lastRetry, s.cfg.BackupEvery))
+		s.backoff = backoff.Next(s.backoff, firstRetry, min(lastRetry, s.shortestInterval()))
 		s.retryAt = time.Now().Add(s.backoff)
 		s.log.Error("the scheduled backup failed", "error", err, "retry_in", s.backoff)
 	case !s.due() || s.groups.AwaitsResume.Load():
@@ -165,7 +165,7 @@ func (s *Scheduler) due() bool {
 	return s.dueBySchedule() || s.archiver.NeedsBase() && time.Since(s.extra) >= extraEvery
 }
 
-func (s *Scheduler) dueBySchedule() bool { return time.Since(s.known.newest()) >= s.cfg.BackupEvery }
+func (s *Scheduler) dueBySchedule() bool { return time.Since(s.known.newest()) >= s.interval() }
 
 // announce tells the other nodes whether this node is taking a backup, whether its last one failed, and when the newest
 // backup that it has found began. It also updates the metrics.
@@ -222,8 +222,9 @@ func (s *Scheduler) list(ctx context.Context, series *backup.Series) (backup.Con
 	s.known.recordListing(found.Scheduled)
 	s.extra = found.Extra
 	s.archiver.NoteContents(found)
+	err = s.chooseInterval(ctx, series, found)
 	s.announce()
-	return found, nil
+	return found, err
 }
 
 // logOtherClusters warns if the location holds backups of other clusters, unless it found the same clusters last time.
@@ -307,6 +308,10 @@ func (s *Scheduler) take(ctx context.Context, series *backup.Series) error {
 	s.dueSince = time.Time{}
 	s.announce()
 	s.log.Info("a scheduled backup is complete", "location", location, "took", m.Finished.Sub(m.Began))
+	s.retryAt = time.Now().Add(min(m.Finished.Sub(m.Began)/4, longestRest))
+	if s.followsArchive(found) {
+		series.Reach = time.Duration(s.cfg.BackupKeep-1) * day // as far back as that many daily backups go
+	}
 	pruneErr := s.prune(ctx, series, location)
 	if err := cmp.Or(pruneErr, tidyErr); err != nil && ctx.Err() == nil {
 		s.failures.Add(1)

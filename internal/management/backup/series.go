@@ -29,6 +29,8 @@ type Series struct {
 	Archiving bool
 	// Chain is that archive's newest chain, or 0. If the series has no base of it, Contents looks for one made by hand.
 	Chain uint64
+	// Reach, unless it is 0, ends what Prune keeps with the first backup that is so much older than the newest.
+	Reach time.Duration
 	// Emptied has the names of removed backups that a versioned bucket still lists, because they have delete markers.
 	// The series adds to it, and makes no request for these. Pass it on from one Series to the next.
 	Emptied map[string]bool
@@ -57,6 +59,9 @@ func OpenSeries(location string, incarnation uint64, shards uint32) (*Series, er
 	id := fmt.Sprintf("%016x", incarnation)
 	return &Series{Emptied: map[string]bool{}, folder: f, incarnation: id, shards: shards}, nil
 }
+
+// Archive returns the cluster's log archive in the location.
+func (s *Series) Archive() *archive.Archive { return archive.In(s.folder, s.incarnation) }
 
 // Close closes the connections.
 func (s *Series) Close() { s.folder.Close() }
@@ -95,6 +100,9 @@ func (s *Series) foreign(b Listed) bool {
 type Contents struct {
 	// Scheduled and Extra are when the newest backup of each kind began, or zero.
 	Scheduled, Extra time.Time
+	// Bytes and Base are the size and the Manifest.Round of the scheduled one.
+	Bytes int64
+	Base  archive.Name
 	// Round is the newest Manifest.Round of those two, or else that of a base of Series.Chain that was made by hand.
 	Round string
 	// OtherArchives are the incarnations of the other clusters that have a log archive in the location.
@@ -127,6 +135,10 @@ func (s *Series) Contents(ctx context.Context, limit time.Time) (c Contents, err
 		}
 		if b.Status == Complete && !s.foreign(b) && !b.Began.After(limit) {
 			*began = b.Began
+			if began == &c.Scheduled {
+				c.Bytes = b.Bytes
+				c.Base = b.manifest.round()
+			}
 			round = slices.MaxFunc([]archive.Name{round, b.manifest.round()}, archive.Name.Compare)
 		}
 	}
@@ -201,11 +213,12 @@ func (s *Series) Prune(ctx context.Context, keep int, latest string) (removed []
 	if err != nil {
 		return nil, err
 	}
-	if !slices.ContainsFunc(all, func(b Listed) bool { return b.Location == latest && b.Status == Complete }) {
+	at := slices.IndexFunc(all, func(b Listed) bool { return b.Location == latest && b.Status == Complete })
+	if at < 0 {
 		return nil, fmt.Errorf("%s is not listed as complete, so no older backup was removed", latest)
 	}
 	var errs []error
-	expired := expiredOf(all, keep, latest)
+	expired := expiredOf(all, keep, latest, s.reachesBack(all[at]))
 	for _, b := range expired {
 		// Remove the manifest first, so that an interrupted removal does not leave something that looks like a backup.
 		err := b.folder.Remove(ctx, ManifestName)
@@ -221,8 +234,16 @@ func (s *Series) Prune(ctx context.Context, keep int, latest string) (removed []
 	return removed, errors.Join(append(errs, s.pruneArchive(ctx, left))...)
 }
 
+// reachesBack returns the time to which the kept backups must go back, or zero if only their number counts.
+func (s *Series) reachesBack(latest Listed) time.Time {
+	if s.Reach == 0 {
+		return time.Time{}
+	}
+	return latest.Began.Add(-s.Reach)
+}
+
 // expiredOf returns the backups that Prune removes, newest first.
-func expiredOf(all []Listed, keep int, latest string) (expired []Listed) {
+func expiredOf(all []Listed, keep int, latest string, backTo time.Time) (expired []Listed) {
 	isExtra := func(location string) bool { return strings.HasPrefix(filepath.Base(location), extraPrefix) }
 	kept := map[bool]int{isExtra(latest): 1} // by whether the backups are extra
 	for _, b := range slices.Backward(all) {
@@ -233,6 +254,9 @@ func expiredOf(all []Listed, keep int, latest string) (expired []Listed) {
 			expired = append(expired, b)
 		case b.Status == Complete:
 			kept[extra]++
+			if !extra && !b.Began.After(backTo) {
+				kept[false] = keep
+			}
 		}
 	}
 	return expired
@@ -249,7 +273,7 @@ func (s *Series) pruneArchive(ctx context.Context, backups []Listed) error {
 			bases = append(bases, b.manifest.round())
 		}
 	}
-	rounds := archive.In(s.folder, s.incarnation)
+	rounds := s.Archive()
 	newest, _, err := rounds.Newest(ctx)
 	if err != nil || newest == (archive.Name{}) {
 		return err

@@ -207,6 +207,7 @@ func groupView(g *peerv1.GroupReport) plan.GroupView {
 		Damaged:   group.CauseOf(g).IsDamage(),
 
 		Hashed: g.GetDigestBytes(),
+		Bytes:  g.GetStateBytes(),
 	}
 	for _, m := range g.GetMembers() {
 		v.Members = append(v.Members, plan.Member{Replica: m.GetReplica(), Voter: m.GetVoter()})

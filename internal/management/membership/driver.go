@@ -17,7 +17,8 @@ type Options struct {
 	Control Control
 	Nodes   Nodes
 	Groups  Groups
-	// VerifyInterval is the time between two background comparisons of a group. 0 or less: only after an upgrade.
+	// VerifyInterval is the time between two background comparisons of a group; see plan.ComparisonInterval. With 0
+	// they follow only an upgrade.
 	VerifyInterval time.Duration
 	// Now returns the time of the control group's clock, in Unix nanoseconds. The time goes back only when that clock
 	// is set back.

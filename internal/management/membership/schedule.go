@@ -89,13 +89,14 @@ func (d *Driver) due(v *plan.View, s *plan.Step) bool {
 	last, before := s.LastCheck, d.schedule.last[s.Group]
 	mayRetry := v.Now >= before.retry
 	age := v.Now.Sub(last.At)
+	interval := plan.ComparisonInterval(d.opts.VerifyInterval, v.StateBytes(s.Group))
 	isNew := false
 	if founded := v.Now.Sub(v.Cluster.FoundedAt); founded > -policy.ResetAbove {
 		age = min(age, founded)
 		isNew = last.Index == 0 && founded < firstCheckAfter
 	}
 	if age < -policy.ResetAbove { // the clock was set back since the last check
-		age = d.opts.VerifyInterval
+		age = interval
 	}
 	returned := func(id string) bool { return slices.Contains(s.Alive, id) }
 	left := func(id string) bool {
@@ -108,7 +109,7 @@ func (d *Driver) due(v *plan.View, s *plan.Step) bool {
 		return true
 	case s.Group == catalog.ControlGroup && last.At < d.schedule.ordered:
 		return true
-	case d.opts.VerifyInterval > 0 && age >= d.opts.VerifyInterval:
+	case interval > 0 && age >= interval:
 		return true
 	}
 	return mayRetry && (slices.ContainsFunc(last.Missed, returned) || slices.ContainsFunc(last.Quarantined, left))

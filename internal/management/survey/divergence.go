@@ -9,6 +9,7 @@ import (
 
 	"github.com/sealane/sealane/internal/base/finding"
 	"github.com/sealane/sealane/internal/catalog"
+	"github.com/sealane/sealane/internal/catalog/plan"
 	"github.com/sealane/sealane/internal/contract/cause"
 	"github.com/sealane/sealane/internal/mapping/convert"
 	"github.com/sealane/sealane/internal/replica/group"
@@ -21,14 +22,17 @@ import (
 // describeCheck adds the newest comparison of a group's digests that any node reports.
 func (c *survey) describeCheck(out *sealanev1.Shard, p *catalog.Placement) {
 	var last *peerv1.DigestCheck
+	var stateBytes uint64
 	for _, report := range c.reports {
+		stateBytes = max(stateBytes, reportOf(report, p.Group).GetStateBytes())
 		if check := reportOf(report, p.Group).GetCheck(); check.GetIndex() > last.GetIndex() {
 			last = check
 		}
 	}
 	out.VerifiedAt = convert.Timestamp(policy.Time(last.GetUnixNanos()))
 	compared := time.Unix(0, max(last.GetUnixNanos(), int64(c.record.FoundedAt)))
-	if len(p.Replicas) > 1 && comparisonOverdue(c.cfg.VerifyInterval, compared, c.proc.Started) {
+	interval := plan.ComparisonInterval(c.cfg.VerifyInterval, stateBytes)
+	if len(p.Replicas) > 1 && comparisonOverdue(interval, compared, c.proc.Started) {
 		c.add(finding.ComparisonOverdue, "", "replicas were not compared for twice --verify-interval", p.Group)
 	}
 	var troubles []string

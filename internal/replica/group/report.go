@@ -65,6 +65,7 @@ func (gs *Set) Report() *peerv1.ReportResponse {
 			LeaderContactMillis: uint64(SinceContact(st.LastContact, gs.proc.Started).Milliseconds()),
 			FirstIndex:          st.FirstIndex,
 			Outrun:              group.Outrun(),
+			StateBytes:          gs.store.State(number).FlushedBytes(),
 		}
 		r.ReceivedBytes, r.ExpectedBytes = gs.store.Receiving(number)
 		version, err := stateversion.Read(gs.store, number)

@@ -20,7 +20,7 @@ type durationValue time.Duration
 func (*durationValue) Type() string { return "duration" }
 
 func (v *durationValue) String() string {
-	if *v == 0 {
+	if *v <= 0 { // a negative value stands for a default that the flag's help describes
 		return "0" // the help omits a default of "0", but not one of "0s"
 	}
 	return time.Duration(*v).String()

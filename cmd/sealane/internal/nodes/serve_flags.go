@@ -40,7 +40,8 @@ func serveFlags(f *pflag.FlagSet, cfg *server.Config) {
 		"permit destinations on loopback addresses, in every namespace")
 	cli.SizeVar(f, &cfg.MinFreeBytes, "min-free-bytes", cfg.MinFreeBytes,
 		"free bytes to keep for delivering what was accepted; new messages are refused first; 0, or at least 201326592")
-	cli.SizeVar(f, &cfg.CacheBytes, "cache-bytes", cfg.CacheBytes, "bytes of the block cache, at least 1048576")
+	cli.SizeVar(f, &cfg.CacheBytes, "cache-bytes", cfg.CacheBytes,
+		"most bytes of the block cache, at least 1048576; it gets at most a sixteenth of the memory limit")
 	nodeFlags(f, cfg)
 }
 
@@ -85,7 +86,8 @@ func nodeFlags(f *pflag.FlagSet, cfg *server.Config) {
 	cli.DurationVar(f, &cfg.ElectionTimeout, "election-timeout", cfg.ElectionTimeout,
 		"how long to wait for a silent leader, 1s to 30s, the same on every node; raise it for a slow network")
 	cli.DurationVar(f, &cfg.VerifyInterval, "verify-interval", cfg.VerifyInterval,
-		"time between two comparisons of each group's replicas, at least 1s; 0s turns the schedule off")
+		"time between two comparisons of each group's replicas, at least 1s; 0s turns the schedule off; "+
+			"default: a day, and up to a week for a large group")
 	f.StringArrayVar(&cfg.AllowDestinations, "allow-destinations", nil,
 		"let one namespace connect directly to private addresses: NAMESPACE=CIDR[:PORT]; may be repeated, up to 256")
 	f.StringArrayVar(&cfg.EgressProxyBypass, "egress-proxy-bypass", nil,
@@ -106,7 +108,8 @@ func nodeFlags(f *pflag.FlagSet, cfg *server.Config) {
 	f.StringVar(&cfg.BackupTo, "backup-to", "",
 		"directory or s3://bucket/prefix to which one node of the cluster writes scheduled backups; default: none")
 	cli.DurationVar(f, &cfg.BackupEvery, "backup-every", cfg.BackupEvery,
-		"time between two scheduled backups, at least 1s")
+		"time between two scheduled backups, at least 1s; "+
+			"default: a day, and up to a week for a large state while the log archive has grown little")
 	f.IntVar(&cfg.BackupKeep, "backup-keep", cfg.BackupKeep, "number of complete scheduled backups to keep, 1 to 10000")
 	continuous := f.VarPF(continuousFlag{cfg}, "backup-continuous", "",
 		"archive the log in backup-to every 5s, for a restore to any point since the oldest backup; "+

@@ -38,7 +38,9 @@
 - --log-format=json
 {{- with (.Values.backup).to }}
 - {{ printf "--backup-to=%s" . | quote }}
-- {{ printf "--backup-every=%s" ($.Values.backup.every | default "24h") | quote }}
+{{- with $.Values.backup.every }}
+- {{ printf "--backup-every=%s" . | quote }}
+{{- end }}
 - --backup-keep={{ $.Values.backup.keep | default 7 }}
 {{- if kindIs "bool" $.Values.backup.continuous }}
 - --backup-continuous={{ $.Values.backup.continuous }}
