@@ -38,7 +38,8 @@ type Monitor struct {
 
 	level                atomic.Uint32
 	free, total, backlog atomic.Uint64
-	shrank               time.Time // when the free space last fell near the reserve; used only by check
+	growth               atomic.Uint64 // see SetGrowth
+	shrank               time.Time     // when the free space last fell near the reserve; used only by check
 
 	intake intake
 
@@ -53,6 +54,7 @@ type Status struct {
 	Total, Free uint64
 	Backlog     uint64 // estimated bytes that delivering the accepted messages will still write
 	Reserve     uint64 // what must be free for new work, Backlog included
+	Needed      uint64 // the size that the volume needs for the expected growth; 0 if none is expected
 	Shrinking   bool
 	FullIn      time.Duration // if Shrinking: estimated time until only the reserve is left
 	Refused     []string      // the namespaces that are refused to leave room for the others, while Level is OK
@@ -77,6 +79,9 @@ func (m *Monitor) Level() Level { return Level(m.level.Load()) }
 func (m *Monitor) Status() Status {
 	s := Status{Level: m.Level(), Total: m.total.Load(), Free: m.free.Load(), Backlog: m.backlog.Load()}
 	s.Reserve = m.MinFree + s.Backlog
+	if growth := m.growth.Load(); growth > 0 {
+		s.Needed = s.Total - min(s.Total, s.Free) + growth + s.Reserve
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if s.Level == OK {
@@ -101,6 +106,9 @@ func (m *Monitor) MaxBacklog() uint64 { return m.total.Load() / 2 }
 
 // SetBacklog says how many bytes it will take to drain the backlog. New work is refused that much earlier.
 func (m *Monitor) SetBacklog(bytes uint64) { m.backlog.Store(min(bytes, m.MaxBacklog())) }
+
+// SetGrowth says how many bytes the stored data is expected to add.
+func (m *Monitor) SetGrowth(bytes uint64) { m.growth.Store(bytes) }
 
 // SetRefused records and logs the sorted names of the namespaces that are refused to leave room for the others.
 func (m *Monitor) SetRefused(namespaces []string) {

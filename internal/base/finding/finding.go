@@ -67,6 +67,7 @@ const (
 // Warnings.
 const (
 	DiskFilling       Kind = "disk_filling"
+	DiskTooSmall      Kind = "disk_too_small"
 	ErasureOverdue    Kind = "erasure_overdue"
 	BackupFailed      Kind = "backup_failed"
 	OutboxFailing     Kind = "outbox_failing"
@@ -279,6 +280,10 @@ var Rules = map[Kind]Rule{
 	},
 
 	DiskFilling: {Warning: true, Next: showDisk},
+	DiskTooSmall: {
+		Warning: true,
+		Next:    "enlarge the volume, or shorten a retention; `sealane cluster disk` shows what keeps the most",
+	},
 	ErasureOverdue: {
 		Warning: true,
 		Next:    "do as the cause says; `sealane operation get ID` shows the nodes that are done",

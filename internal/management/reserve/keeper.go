@@ -13,7 +13,7 @@ import (
 	peerv1 "github.com/sealane/sealane/internal/gen/sealane/peer/v1"
 )
 
-// keeper holds the dependencies of the three loops that protect one node's disk reserve.
+// keeper holds the dependencies of the loops that protect one node's disk reserve.
 type keeper struct {
 	log    *slog.Logger
 	proc   *process.Process
@@ -44,6 +44,7 @@ func Start(
 	proc.Background.Go(func() { k.cutLogs(ctx) })
 	if space.Watching() {
 		proc.Background.Go(func() { k.trackBacklog(ctx) })
+		proc.Background.Go(func() { k.trackForecast(ctx) })
 	}
 }
 

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize"
+
 	"github.com/sealane/sealane/internal/base/finding"
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/catalog/plan"
@@ -226,6 +228,10 @@ func (c *survey) addDiskFindings(n *sealanev1.Node) {
 	case d.GetFullIn() != nil && d.GetFullIn().AsDuration() < fullSoon:
 		c.nameOldBacklog(c.add(finding.DiskFilling, id,
 			fmt.Sprintf("at this rate the disk of node %s is full in %s", id, d.GetFullIn().AsDuration())))
+	case d.GetNeededBytes() > d.GetTotalBytes():
+		const cause = "at this rate and with these retentions, node %s needs a volume of %s, and has %s"
+		c.add(finding.DiskTooSmall, id,
+			fmt.Sprintf(cause, id, humanize.IBytes(d.GetNeededBytes()), humanize.IBytes(d.GetTotalBytes())))
 	}
 }
 

@@ -214,6 +214,7 @@ func diskOf(r *peerv1.ReportResponse) *sealanev1.Disk {
 	out := &sealanev1.Disk{
 		Level:      min(sealanev1.DiskLevel_OK+sealanev1.DiskLevel_Value(d.GetLevel()), sealanev1.DiskLevel_EXHAUSTED),
 		TotalBytes: d.GetTotalBytes(), FreeBytes: r.GetFreeBytes(), ReserveBytes: d.GetReserveBytes(),
+		NeededBytes: d.GetNeededBytes(),
 	}
 	if d.FullInSeconds != nil {
 		out.FullIn = &durationpb.Duration{Seconds: int64(d.GetFullInSeconds())}

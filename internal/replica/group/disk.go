@@ -76,6 +76,7 @@ func (gs *Set) diskReport() (free uint64, report *peerv1.DiskReport) {
 	}
 	report = &peerv1.DiskReport{Level: uint32(s.Level), TotalBytes: s.Total, ReserveBytes: s.Reserve}
 	report.RefusedNamespaces = s.Refused
+	report.NeededBytes = s.Needed
 	if s.Shrinking {
 		seconds := uint64(s.FullIn.Seconds())
 		report.FullInSeconds = &seconds

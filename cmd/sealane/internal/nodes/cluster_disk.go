@@ -19,6 +19,7 @@ the most. Their sizes are estimates for one copy, before compression.
 
 Below its RESERVE a disk is low. That is min-free-bytes plus what draining the backlog will write, including
 a copy of each entry for every subscription that has not read it.
+NEEDS is the size that a volume needs once the retentions are filled at the present rate.
 A shard refuses new messages unless a majority of its nodes has room.
 To free space, shorten a retention, purge dead letters, or delete a stream; the space returns by itself.
 
@@ -52,20 +53,24 @@ func clusterDisk(a *cli.App) *cobra.Command {
 }
 
 func printDisks(w io.Writer, c *sealanev1.Cluster) {
-	t := cli.NewTable("NODE", "LEVEL", "SIZE", "FREE", "RESERVE", "FULL IN")
+	t := cli.NewTable("NODE", "LEVEL", "SIZE", "FREE", "RESERVE", "NEEDS", "FULL IN")
 	for _, n := range currentNodes(c) {
 		d := n.GetDisk()
 		if d == nil {
-			t.Add(n.GetId(), "unknown", "-", "-", "-", "-")
+			t.Add(n.GetId(), "unknown", "-", "-", "-", "-", "-")
 			continue
 		}
 		fullIn := "-"
 		if d.GetFullIn() != nil && d.GetLevel() == sealanev1.DiskLevel_OK {
 			fullIn = input.About(d.GetFullIn().AsDuration())
 		}
+		needs := "-"
+		if d.GetNeededBytes() > 0 {
+			needs = cli.Size(d.GetNeededBytes())
+		}
 		level := strings.ToLower(d.GetLevel().String())
 		t.Add(n.GetId(), level, cli.Size(d.GetTotalBytes()), cli.Size(d.GetFreeBytes()),
-			cli.Size(d.GetReserveBytes()), fullIn)
+			cli.Size(d.GetReserveBytes()), needs, fullIn)
 	}
 	t.Print(w)
 }
