@@ -17,6 +17,7 @@ var (
 	keepIn    = flag.String("dir", "", "where the data is kept between runs; default: bin/history")
 	release   = flag.String("release", "", "the binary of the newest release; required")
 	ofRelease = flag.Bool("of-release", false, "measure the release instead of this checkout")
+	ofMonth   = flag.Bool("month", false, "keep a month of events of 2,000 customers, whose number is -messages")
 	away      = flag.Duration("away", 5*time.Minute, "how long the node of the step absence is down")
 )
 

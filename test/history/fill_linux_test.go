@@ -67,7 +67,7 @@ func (c *cluster) send(i int, it item, attributes map[string]string) (*sealanev1
 	if it.destination == "" {
 		published, err := c.client.In(it.namespace).Publish(c.ctx, client.Entry{
 			Stream:      "events",
-			EventType:   "order.paid",
+			EventType:   sentType,
 			Payload:     payloadOf(i),
 			ContentType: "application/json",
 			Attributes:  attributes,
@@ -95,7 +95,7 @@ func (c *cluster) signUp(customer string) {
 		Name: customer, Reason: "benchmark", Streams: []string{"events"},
 	})
 	must(c.b, err)
-	c.defineDestination(customer, "hook", `"subscribe": {"stream": "events"}`)
+	c.defineDestination(customer, "hook", `"subscribe": {"stream": "events", "event_types": ["`+sentType+`"]}`)
 }
 
 // define creates the destinations and the customers of the items.

@@ -25,7 +25,12 @@ type stage struct {
 // measured returns the stage of the binary that this run measures.
 func measured(nodes int) stage { return stage{nodes: nodes, released: *ofRelease} }
 
-func dataRoot() string { return filepath.Join(*keepIn, fmt.Sprint(*messages)) }
+func dataRoot() string {
+	if *ofMonth {
+		return filepath.Join(*keepIn, fmt.Sprint("month-", *messages))
+	}
+	return filepath.Join(*keepIn, fmt.Sprint(*messages))
+}
 
 func (s stage) path() string {
 	if s.released {
@@ -57,12 +62,16 @@ func copyOf(b *testing.B, s stage) *cluster {
 func (s stage) make(b *testing.B) {
 	var c *cluster
 	switch {
-	case !s.released:
+	case *ofMonth && s.nodes == 1:
+		c = newCluster(b, s)
+		c.fillAMonth(s.released)
+		c.start()
+	case !s.released && !*ofMonth:
 		c = copyOf(b, stage{nodes: s.nodes, released: true})
 		c.start()
 		c.upgrade()
 	case s.nodes > 1:
-		c = copyOf(b, stage{nodes: 1, released: true})
+		c = copyOf(b, stage{nodes: 1, released: s.released})
 		c.start(ampleMemory)
 		c.join("n2", "n3")
 		// A cluster that was never compared would begin a comparison during some other step.

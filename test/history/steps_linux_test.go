@@ -38,6 +38,10 @@ var steps = []struct {
 	{"saturated", saturated},
 	{"series", series},
 	{"archive", archive},
+	{"prepare", func(b *testing.B) { copyOf(b, measured(1)) }},
+	{"publish", publish},
+	{"erase-alone", on(1, erase)},
+	{"scale", scale},
 }
 
 // settleFor lets the leaders spread and read what they need after a start, before a step is measured.
@@ -191,8 +195,17 @@ func series(b *testing.B) {
 
 // erase lasts until the entry has left the files of every node.
 func erase(c *cluster) {
-	c.run("stream", "erase", "events", "0-2", "--namespace", largest, "--urgent", "--yes", "--reason=benchmark",
-		"--operation-id=erasure")
+	what := []string{"events", "0-2"}
+	if *ofMonth {
+		what = []string{"--attribute", "user=u1"}
+	}
+	compacted := func() float64 {
+		return c.nodes[0].Metrics()[`sealane_storage_compacted_bytes_total{instance="state"}`]
+	}
+	before := compacted()
+	defer func() { c.report.ReportMetric((compacted()-before)/mib, "rewritten-MiB") }()
+	c.run(append([]string{"stream", "erase", "--namespace", largest, "--urgent", "--yes", "--reason=benchmark",
+		"--operation-id=erasure"}, what...)...)
 	c.until(func() error {
 		req := &sealanev1.GetOperationRequest{Id: "erasure"}
 		resp, err := c.client.In(largest).Control().GetOperation(c.ctx, req)
@@ -258,4 +271,26 @@ func saturated(b *testing.B) {
 	totals, err := full.totals(customer)
 	must(b, err)
 	b.ReportMetric(float64(totals.Delivered), "remaining")
+}
+
+// publish compares what the steady load costs an empty node and the full one. The full one is measured in the first
+// minute after its start too.
+func publish(b *testing.B) {
+	minute := func(name string, c *cluster) {
+		b.Run(name, func(b *testing.B) {
+			c.report = b
+			c.measure(func() { c.idle(time.Minute) })
+		})
+	}
+	empty := newCluster(b, measured(1))
+	empty.start()
+	empty.define()
+	minute("empty", empty)
+	empty.stop()
+	empty.receiver.close()
+
+	full := copyOf(b, measured(1))
+	full.start()
+	minute("started", full)
+	minute("full", full)
 }
