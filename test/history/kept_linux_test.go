@@ -65,7 +65,8 @@ func (s stage) make(b *testing.B) {
 	case *ofMonth && s.nodes == 1:
 		c = newCluster(b, s)
 		c.fillAMonth(s.released)
-		c.start()
+		c.start(ampleMemory)
+		c.awaitCompactions()
 	case !s.released && !*ofMonth:
 		c = copyOf(b, stage{nodes: s.nodes, released: true})
 		c.start()

@@ -3,6 +3,7 @@ package history
 import (
 	"crypto/sha256"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
@@ -302,7 +303,23 @@ func (g *generator) close(c *cluster) {
 		must(c.b, g.store.SaveSnapshotMarker(s.group, marker))
 		must(c.b, log.InstalledSnapshot(s.index, marker.Term))
 	}
+	must(c.b, g.store.SetNote("trusted-time", uint64(g.now))) // or the node would suspend retention, as after a long stop
 	must(c.b, g.store.Close())
+}
+
+func (c *cluster) compactedBytes() float64 {
+	return c.nodes[0].Metrics()[`sealane_storage_compacted_bytes_total{instance="state"}`]
+}
+
+// awaitCompactions waits for the work that a real month would have done on the way.
+func (c *cluster) awaitCompactions() {
+	c.until(func() error {
+		before := c.compactedBytes()
+		if c.idle(10 * time.Second); c.compactedBytes() > before+10*mib {
+			return errors.New("the node is still compacting")
+		}
+		return nil
+	})
 }
 
 func smallPayload(i int) []byte {

@@ -199,11 +199,8 @@ func erase(c *cluster) {
 	if *ofMonth {
 		what = []string{"--attribute", "user=u1"}
 	}
-	compacted := func() float64 {
-		return c.nodes[0].Metrics()[`sealane_storage_compacted_bytes_total{instance="state"}`]
-	}
-	before := compacted()
-	defer func() { c.report.ReportMetric((compacted()-before)/mib, "rewritten-MiB") }()
+	before := c.compactedBytes()
+	defer func() { c.report.ReportMetric((c.compactedBytes()-before)/mib, "rewritten-MiB") }()
 	c.run(append([]string{"stream", "erase", "--namespace", largest, "--urgent", "--yes", "--reason=benchmark",
 		"--operation-id=erasure"}, what...)...)
 	c.until(func() error {

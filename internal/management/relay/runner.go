@@ -9,6 +9,7 @@ package relay
 import (
 	"context"
 	"log/slog"
+	"runtime"
 	"slices"
 	"sync"
 	"time"
@@ -46,6 +47,7 @@ type Runner struct {
 	reader      *read.Reader
 	wake        chan struct{} // makes Run check at once which shards this node leads; capacity 1
 	starting    chan struct{} // has a token for each task that takes the first step of its term
+	planning    chan struct{} // has a token for each plan of a trim, so that those leave most cores to the callers
 	pool        pool          // tracks the goroutines and timers of all partitions' tasks
 	notifiers   pool
 	refusals    refusals
@@ -73,6 +75,7 @@ func New(proc *process.Process, groups *group.Set, defs *definitions.Cache, read
 		log: proc.Log, bugs: proc.Bugs, planted: proc.Planted,
 		groups: groups, definitions: defs, reader: reader,
 		wake: make(chan struct{}, 1), starting: make(chan struct{}, maxStarting), led: map[uint16]*leadership{},
+		planning: make(chan struct{}, max(runtime.GOMAXPROCS(0)/4, 1)),
 		refusals: refusals{waiting: make(chan notification, refusalsWaiting)},
 	}
 }

@@ -37,6 +37,8 @@ type trimmer struct {
 	last      lastTrim
 	drops     drops
 	passed    passedEntries
+	// waitingRevision is that of the partition when a trim by age began to wait for the clock; nil if none waits.
+	waitingRevision *uint64
 }
 
 // trimPlan is a query.TrimPlan together with the data that the leader read from the same snapshot.
@@ -46,6 +48,7 @@ type trimPlan struct {
 	partition   *record.Partition // nil if it does not exist
 	losses      []record.Loss     // unread entries that subscriptions lose by this plan
 	gatherUntil policy.Time       // no trim is proposed before this time
+	took        time.Duration
 }
 
 // trim is the step of the trimming task. It proposes the removal of one page of the entries that retention no longer
@@ -56,11 +59,14 @@ func (w *worker) trim(ctx context.Context) (time.Duration, error) {
 			return 0, err
 		}
 	}
+	if waits, err := w.stillWaitsForClock(); err != nil || waits {
+		return clockPoll, err
+	}
 	// Set all flags that make a change in the partition wake this task, before reading the state, so that no change is
 	// missed. The flags that turn out to be unnecessary are cleared below.
 	w.trims.Store(true)
 	w.overLimit.Store(true)
-	began, now := time.Now(), w.replica.Stamper.Stamp()
+	now := w.replica.Stamper.Stamp()
 	spareUntil, err := w.runner.spareUntil(now)
 	if err != nil {
 		return 0, err
@@ -88,11 +94,12 @@ func (w *worker) trim(ctx context.Context) (time.Duration, error) {
 		plan.Spared)
 	w.overLimit.Store(plan.Spared || (plan.Rule == stream.KeepUnsettled || plan.Delayed) && p.Len() > plan.Maxlen)
 	// Planning walks over all subscriptions, so pause long enough that it takes about 5% of the time at most.
-	pause := max(trimEvery, 20*time.Since(began))
+	pause := max(trimEvery, 20*plan.took)
 	idle := forever
 	switch {
 	case plan.Aged && !w.replica.Stamper.MayRemove():
 		idle = clockPoll
+		w.trimmer.waitingRevision = &p.Revision
 	case plan.Due && now < plan.gatherUntil:
 		idle = plan.gatherUntil.Sub(now)
 	case plan.Due:
@@ -112,12 +119,32 @@ func (w *worker) trim(ctx context.Context) (time.Duration, error) {
 	return min(idle, w.logDropsIfDue()), nil
 }
 
+// stillWaitsForClock reports whether a new plan would again have to wait until the clock can be trusted. After a long
+// stop every partition waits for that, and their plans would keep the node busy.
+func (w *worker) stillWaitsForClock() (bool, error) {
+	revision := w.trimmer.waitingRevision
+	w.trimmer.waitingRevision = nil
+	if revision == nil || w.replica.Stamper.MayRemove() {
+		return false, nil
+	}
+	p, err := query.GetPartition(w.replica.Reader(), w.part)
+	if err != nil || p == nil || p.Revision != *revision {
+		return false, err
+	}
+	w.trimmer.waitingRevision = revision
+	return true, nil
+}
+
 // plan removes only settled entries before spareUntil.
 func (w *worker) plan(now, spareUntil policy.Time) (*trimPlan, error) {
+	w.runner.planning <- struct{}{}
+	defer func() { <-w.runner.planning }()
+	began := time.Now()
 	state, done := w.replica.Snapshot()
 	defer done()
 	p, err := query.GetPartition(state, w.part)
 	plan := &trimPlan{at: now, partition: p}
+	defer func() { plan.took = time.Since(began) }()
 	if p == nil || err != nil {
 		return plan, err
 	}
