@@ -308,7 +308,7 @@ func (g *generator) close(c *cluster) {
 }
 
 func (c *cluster) compactedBytes() float64 {
-	return c.nodes[0].Metrics()[`sealane_storage_compacted_bytes_total{instance="state"}`]
+	return c.nodes[0].Metrics()["sealane_storage_compacted_bytes_total"]
 }
 
 // awaitCompactions waits for the work that a real month would have done on the way.

@@ -203,9 +203,18 @@ func erase(c *cluster) {
 	defer func() { c.report.ReportMetric((c.compactedBytes()-before)/mib, "rewritten-MiB") }()
 	c.run(append([]string{"stream", "erase", "--namespace", largest, "--urgent", "--yes", "--reason=benchmark",
 		"--operation-id=erasure"}, what...)...)
+	get := func(id string) (*sealanev1.GetOperationResponse, error) {
+		return c.client.In(largest).Control().GetOperation(c.ctx, &sealanev1.GetOperationRequest{Id: id})
+	}
+	last := "erasure" // a long search continues in further operations
+	for next := 2; ; next++ {
+		if _, err := get(fmt.Sprint("erasure-", next)); err != nil {
+			break
+		}
+		last = fmt.Sprint("erasure-", next)
+	}
 	c.until(func() error {
-		req := &sealanev1.GetOperationRequest{Id: "erasure"}
-		resp, err := c.client.In(largest).Control().GetOperation(c.ctx, req)
+		resp, err := get(last)
 		files := resp.GetOperation().GetFileErasure()
 		if err == nil && len(files.GetDoneNodes()) < len(c.nodes) {
 			return fmt.Errorf("the entry is still in the files of %v", files.GetPendingNodes())

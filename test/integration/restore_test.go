@@ -1,6 +1,8 @@
 package integration
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"path/filepath"
@@ -8,6 +10,7 @@ import (
 	"time"
 
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/durationpb"
 
@@ -173,12 +176,22 @@ func TestRestoreOfBackupUnderLoad(t *testing.T) {
 	}
 }
 
+// keepsPin does not pass on the release of a backup's pin, which would change the states that the backup has copied.
+type keepsPin struct{ sealanev1.ClusterServiceClient }
+
+func (c keepsPin) Backup(ctx context.Context, m *sealanev1.BackupRequest, o ...grpc.CallOption) (sealanev1.ClusterService_BackupClient, error) {
+	if m.Release {
+		return nil, errors.New("the pin is kept")
+	}
+	return c.ClusterServiceClient.Backup(ctx, m, o...)
+}
+
 // sameDigests checks that the digests in a backup equal those that the replicas compute. Nothing is sent, but a change
 // of leader adds an entry and so changes the time in the state; then both are read again.
 func sameDigests(t *testing.T, f *fleet) {
 	t.Helper()
 	testwait.Until(t, "a backup with the digests of the replicas", func() bool {
-		m, err := backup.Take(t.Context(), f.At("n3").Cluster(), filepath.Join(t.TempDir(), "again"), backup.TakeOptions{})
+		m, err := backup.Take(t.Context(), keepsPin{f.At("n3").Cluster()}, filepath.Join(t.TempDir(), "again"), backup.TakeOptions{})
 		must(t, err)
 		same := true
 		for shard, digest := range f.digests("n2") {
