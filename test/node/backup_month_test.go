@@ -30,7 +30,7 @@ func (s *streamer) duringABackup(during func()) string {
 // The lane "away" is in the first shard, and so is copied before the stream.
 func TestRetentionGoesOnDuringABackup(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
-		s, r := startCluster(t, 1).through(), newReceiver(t)
+		s, r := startCluster(t, 1, t.WithClusterKey()).through(), newReceiver(t)
 		local, remote, away := nameIn(2, ":"), nameIn(3, ":"), nameIn(0, "")
 		for _, name := range []string{local, remote} {
 			s.put("streams/"+name, `{"retention_max_age":"120s"}`)

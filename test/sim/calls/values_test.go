@@ -246,4 +246,5 @@ var values = byKey(map[string]string{
 	"AddShards.to":                               `$moreShards`,
 	"replicas":                                   `3 | 5`,
 	"bytes_per_second":                           `1000000`,
+	"BackupRequest.hold_id":                      `"7"`,
 })
