@@ -18,7 +18,7 @@ var storedTimes = map[string][]string{
 		"Generation: DeliverAt NextAt Deadline", "Attempt: Deadline", "OpenAttempt: Deadline", "rowTimes: Deadline",
 		"Export: NextAt", "CircuitState: OpenUntil TrialDeadline", "Health: Until NotifyAt", "Outbox: NotBefore TallyAt",
 		"LaneRecord: HealthDue", "Cursor: OwnedUntil", "Cursor: Seeking DueFrom", "groupQueues: From",
-		"Departure: Until", "Notices: KeptUntil", "Invitation: Expires", "TargetRecord: RetriesUntil",
+		"Departure: Until", "Notices: KeptUntil", "Invitation: Expires", "TargetRecord: RetriesUntil", "Pin: Until",
 	},
 	"a wait is measured from it, so it is lowered": {
 		"Generation: FirstAdmittedAt", "TargetRecord: ChangedAt", "CircuitState: OutageSince ThrottledSince",
@@ -26,7 +26,7 @@ var storedTimes = map[string][]string{
 		"Health: Since From GoneSince DisabledAt", "Notices: Last", "Cursor: Added", "SolitaryState: DrainSince",
 		"Departure: Since", "Operation: RegisteredAt", "Cursor: ReadableSince KeyReleased",
 		"Pauses: LiftedAt", "FailureTimes: DeadLettered Discarded Expired", "Partition: DroppedAt",
-		"KeptFailures: OrphanedAt", "Withdrawal: Began", "ShardMeta: Withdrawn",
+		"KeptFailures: OrphanedAt", "Withdrawal: Began", "ShardMeta: Withdrawn", "Pin: Began",
 	},
 	"it is on a clock that a reset does not set back": {"HoldTime: At", "ShardHolds: From"},
 	"a caller gave it, so it is true": {
@@ -41,7 +41,7 @@ var storedTimes = map[string][]string{
 	"it stays, and a retention or an idempotency window gets longer": {
 		"Generation: TerminalAt", "rowTimes: AckedAt", "Export: SettledAt", "Tombstone: KeptSince", "erasureMark: Since",
 		"StreamEntry: KeyUntil", "Published: Until", "Partition: HiddenUntil", "OperationRecord: LastAt",
-		"Operation: CompletedAt", "Erased: At", "ShardMeta: HiddenUntil",
+		"Operation: CompletedAt", "Erased: At", "ShardMeta: HiddenUntil", "Partition: UndatedUntil",
 	},
 	"it stays, and selections reach up to record.LatestTime": {
 		"OperationRecord: FirstAt", "DeadLetter: FailedAt", "Attempt: OutcomeAt",

@@ -73,6 +73,6 @@ func TestAccessesOfADeliveredMessage(t *testing.T) {
 
 	p, id := paidEvent(strings.Repeat("x", 2000)), s.NextID()
 	p.Entry.IdempotencyKey = "c"
-	entry("a publish with its admission", 10, 13, p, admitPublished(id, lanes[0]))
+	entry("a publish with its admission", 11, 13, p, admitPublished(id, lanes[0])) // its key is sought in two days
 	entry("its outcome", 3, 5, deliveredAtOnce(id))
 }

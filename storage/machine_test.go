@@ -126,9 +126,9 @@ func (f limitedFile) Close() error {
 
 func TestVerifyNeedsFewOpenFiles(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := storeOfManyFiles(t, 200)
+		f := storeOfManyFiles(t, 300)
 		fs := &limitedFiles{FS: f.opts.FS}
-		fs.left.Store(150)
+		fs.left.Store(200)
 		if report, err := storage.VerifyFS(t.Context(), fs, f.opts.Dir, nil); err != nil || !report.OK() {
 			t.Fatal(err, report.Problems)
 		}

@@ -299,6 +299,9 @@ func (v *verifier) blameOpen(name string) string {
 	return name + "/OPTIONS-*"
 }
 
+// readOnlyOpenTables keeps a check within a limit of 256 open files.
+const readOnlyOpenTables = 32
+
 // openReadOnly opens a Pebble instance that may be damaged. Pebble panics when it needs a blob file that was not in the
 // directory listing at open. So missing blob files are added to the listing, and reading them then gives an ordinary
 // error.
@@ -306,6 +309,9 @@ func openReadOnly(fs vfs.FS, path string, cacheBytes int64) (*pebble.DB, error) 
 	open := func(fs vfs.FS) (*pebble.DB, error) {
 		o := readOnlyOptions(fs)
 		o.CacheSize = cacheBytes
+		// Pebble closes evicted files in the background, and each shard of the cache may have 100 of those waiting.
+		o.FileCache = pebble.NewFileCache(1, readOnlyOpenTables)
+		defer o.FileCache.Unref()
 		return pebble.Open(path, o)
 	}
 	db, err := open(fs)
@@ -349,7 +355,6 @@ func readOnlyOptions(inner vfs.FS) *pebble.Options {
 		ErrorIfNotExists:   true,
 		FormatMajorVersion: formatMajor,
 		Logger:             silentLogger{},
-		MaxOpenFiles:       1, // Pebble raises it to its minimum, which fits a low limit of open files
 		// checkFiles replaces Pebble's own check of the files, because it names each damaged file and covers blob files
 		// too.
 		DisableConsistencyCheck: true,

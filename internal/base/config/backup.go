@@ -17,6 +17,7 @@ const maxBackupKeep = 10_000
 func (c Config) validateBackups(v *configProblems) {
 	v.check(!c.BackupContinuous || !c.BackupContinuousOff, "backup-continuous", "must not be both true and false")
 	if c.BackupTo == "" {
+		// A file that spells out the daily schedule must not keep a node without backups from starting.
 		v.check(c.BackupEvery == 0 || c.BackupEvery == 24*time.Hour, "backup-every", "needs backup-to")
 		v.check(c.BackupKeep == 0 || c.BackupKeep == DefaultBackupKeep, "backup-keep", "needs backup-to")
 		v.check(!c.BackupContinuous, "backup-continuous", "needs backup-to")
