@@ -142,10 +142,10 @@ func (s *Store) open() error {
 	engineOf(s).cache = newBlockCache(s.opts)
 	engineOf(s).files = pebble.NewFileCache(fileCacheShards, s.opts.OpenTables)
 	var err error
-	if engineOf(s).log, err = s.openInstance(fs.PathJoin(dir, logName), logOptions(s)); err != nil {
+	if engineOf(s).log, err = openInstance(s, fs.PathJoin(dir, logName), logOptions(s)); err != nil {
 		return err
 	}
-	if engineOf(s).state, err = s.openInstance(fs.PathJoin(dir, stateName), stateOptions(s)); err != nil {
+	if engineOf(s).state, err = openInstance(s, fs.PathJoin(dir, stateName), stateOptions(s)); err != nil {
 		return err
 	}
 	if s.opts.FS == nil {
@@ -174,7 +174,7 @@ func (s *Store) open() error {
 }
 
 // openInstance opens one Pebble database and classifies why it cannot.
-func (s *Store) openInstance(path string, o *pebble.Options) (*pebble.DB, error) {
+func openInstance(s *Store, path string, o *pebble.Options) (*pebble.DB, error) {
 	var db *pebble.DB
 	opened := make(chan error, 1)
 	go func() {

@@ -77,7 +77,7 @@ func appendLiveKeyDays(days []KeyDay, p *Partition, reset *ClockReset, now polic
 func KeyDays(r Reader) ([]KeyDay, error) {
 	for days := []KeyDay{Undated}; ; {
 		after := PrefixEnd(NewKey(KeyDatedDedup).U32(uint32(days[len(days)-1])))
-		next, err := Keys(r, after, NewKey(KeyDatedDedup+1), 1)
+		next, err := Keys(r, after, PrefixEnd(NewKey(KeyDatedDedup)), 1)
 		if err != nil || len(next) == 0 {
 			return days, err
 		}

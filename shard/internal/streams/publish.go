@@ -3,7 +3,6 @@ package streams
 import (
 	"cmp"
 	"hash/crc32"
-	"math"
 	"slices"
 
 	"github.com/sealane/sealane/internal/rules"
@@ -190,7 +189,7 @@ func (t *Tx) boundEarlierKeys(p *record.Partition) error {
 		}
 		longest = max(longest, d.IdempotencyWindow)
 		if policy.LastOldVersion(d.Version) > 0 { // a removed version may have had any window
-			longest = math.MaxInt64
+			longest = policy.MaxTime.Sub(0)
 		}
 		return true, nil
 	})
