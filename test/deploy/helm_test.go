@@ -151,7 +151,7 @@ func TestHelmChartBackups(t *testing.T) {
 		"AWS_CA_BUNDLE=/etc/sealane-backup/ca.pem {/etc/sealane-backup}"
 	for _, c := range []struct{ template, values, want string }{
 		{"statefulset.yaml", bucket, "--backup-to=s3://b/p --backup-every=6h --backup-keep=28 " + access},
-		{"statefulset.yaml", "backup: {to: /backups/a, claim: nfs}", "--backup-to=/backups/a --backup-every=24h {/backups}"},
+		{"statefulset.yaml", "backup: {to: /backups/a, claim: nfs}", "--backup-to=/backups/a --backup-keep=7 {/backups}"},
 		{"statefulset.yaml", "backup: {to: 's3://b', instanceRole: true}", "AWS_EC2_METADATA_DISABLED=false"},
 		{"statefulset.yaml", "backup: {to: 's3://b', continuous: true}", "--backup-to=s3://b --backup-continuous=true"},
 		{"statefulset.yaml", "backup: {to: 's3://b', continuous: false}", "--backup-to=s3://b --backup-continuous=false"},
