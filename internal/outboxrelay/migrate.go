@@ -22,7 +22,12 @@ const (
 	lockNotAvailable = "55P03"
 	deadlockDetected = "40P01"
 	duplicateIndex   = "42P07"
+	// Two sessions that change one row of PostgreSQL's catalog at once get no code of their own.
+	internalError = "XX000"
 )
+
+// maxInternalErrors ends the tries of an init whose internal errors have another cause than a second session.
+const maxInternalErrors = 5
 
 // lockPause is the time for which inserts go on between two waits for a lock.
 var lockPause = wait.Backoff{First: 400 * time.Millisecond, Longest: 400 * time.Millisecond}
@@ -79,8 +84,9 @@ type InitOptions struct {
 // migration is one run of Init.
 type migration struct {
 	InitOptions
-	conn    *pgx.Conn
-	refusal *pgconn.Notice // why outbox.Schema has left the table as it was
+	conn           *pgx.Conn
+	refusal        *pgconn.Notice // why outbox.Schema has left the table as it was
+	internalErrors int
 }
 
 // Init creates the table or brings it up to date. No step makes inserts wait for long. It may be interrupted and run
@@ -137,6 +143,16 @@ func hasCode(err error, codes ...string) bool {
 	return ok && slices.Contains(codes, e.Code)
 }
 
+// mayHaveCollided reports whether a statement is worth repeating because another session, such as a second init or a
+// GRANT, may have changed the catalog at the same time.
+func (m *migration) mayHaveCollided(err error) bool {
+	if !hasCode(err, internalError) {
+		return false
+	}
+	m.internalErrors++
+	return m.internalErrors <= maxInternalErrors
+}
+
 const waitingForLock = "waiting for a long transaction that uses sealane_outbox; inserts go on"
 
 func (m *migration) upgrade(ctx context.Context) error {
@@ -144,13 +160,13 @@ func (m *migration) upgrade(ctx context.Context) error {
 		m.refusal = nil
 		err := m.transact(ctx, InitScript(m.SubscribersReady))
 		if m.refusal == nil {
-			return false, err
+			return m.mayHaveCollided(err), err
 		}
 		locked := m.refusal.Code == lockNotAvailable || m.refusal.Code == deadlockDetected
 		if locked {
 			m.Progress(waitingForLock)
 		}
-		return locked, errors.New(m.refusal.Message)
+		return locked || m.mayHaveCollided((*pgconn.PgError)(m.refusal)), errors.New(m.refusal.Message)
 	})
 }
 
@@ -194,7 +210,7 @@ func (m *migration) buildIndex(ctx context.Context, name, definition string) err
 		if err == nil {
 			err = m.exec(ctx, "CREATE INDEX CONCURRENTLY "+name+" "+definition)
 		}
-		again := hasCode(err, deadlockDetected, duplicateIndex)
+		again := hasCode(err, deadlockDetected, duplicateIndex) || m.mayHaveCollided(err)
 		if err != nil && pooled {
 			err = fmt.Errorf("%w; run this again without the connection pooler, "+
 				"behind which the role's timeouts apply", err)
@@ -227,6 +243,6 @@ func (m *migration) record(ctx context.Context) error {
 		if locked && try%10 == 0 {
 			m.Progress(waitingForLock)
 		}
-		return locked, err
+		return locked || m.mayHaveCollided(err), err
 	})
 }

@@ -466,6 +466,25 @@ func TestGuestFinishesAnInterruptedInit(t *testing.T) {
 	g.wantWorking("public")
 }
 
+// The other session stands for a second init, which changes the same row when it finishes the index.
+func TestGuestRepeatsAStepThatCollidesInTheCatalog(t *testing.T) {
+	t.Parallel()
+	g := newGuest(t, "0.13")
+	g.pad()
+	g.init("keeper")
+	const change = "UPDATE pg_index SET indisvalid = false WHERE indexrelid = 'sealane_outbox_kept'::regclass"
+	g.execWithRoles(change)
+	other := g.begin()
+	_, err := other.Exec(t.Context(), change)
+	check(t, err)
+	result := make(chan error, 1)
+	go func() { result <- g.tryInit("keeper") }()
+	g.awaitBlocked("DROP INDEX CONCURRENTLY")
+	check(t, other.Commit(t.Context()))
+	check(t, <-result)
+	g.want("keeper", "SELECT indisvalid FROM pg_index WHERE indexrelid = 'sealane_outbox_kept'::regclass", "t")
+}
+
 func TestGuestBehindAPoolerLeavesNoSetting(t *testing.T) {
 	forEachRelease(t, func(t *testing.T, release string) {
 		g := newGuest(t, release)
