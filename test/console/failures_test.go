@@ -93,13 +93,13 @@ func TestFailedAndPartialAnswers(t *testing.T) {
 	u.open("destinations/hook")
 	u.sees(missing)
 	u.checkLayout("missing-part")
+	// The failure ends in the same step, because the page's own refresh would otherwise mend it first at times.
+	u.until(`user.control("Try again") && user.tamper("", "400", "{}") && user.click("Try again")`)
+	u.lacks(missing)
 	u.fail("v1/destinationSummaries")
 	u.click("Delete")
 	u.sees("Its waiting messages could not be counted")
 	u.click("Cancel")
-	// In one step, because the page's own refresh would otherwise mend it first at times.
-	u.until(`user.control("Try again") && user.tamper("", "400", "{}") && user.click("Try again")`)
-	u.lacks(missing)
 
 	u.step("tamper", "v1/overview", "200", `{"unreadable_shards": [1]}`)
 	for path, claim := range map[string]string{
