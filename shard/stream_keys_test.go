@@ -161,7 +161,7 @@ func TestASearchFindsTheKeysOfEveryDay(t *testing.T) {
 		}
 		s.want(fmt.Sprint("events found with a budget of ", budget), len(search.Found), 3*days)
 	}
-	holder, err := query.HolderOfKey(s.State, orders, "a", "wanted", 0)
+	holder, err := query.HolderOfKey(s.State, orders, "a", "wanted", record.LastUseOfKey)
 	noError(t, err)
 	s.want("the last use", holder.Appended.Entry().Offset, uint64(6*(days-1)+3))
 }

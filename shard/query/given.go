@@ -63,10 +63,23 @@ type PublishOfKey struct {
 	Until    policy.Time // the end of the key's window, which its record may outlast; 0 if the key is not known
 }
 
+// KeyLookup finds the record of an appended entry's idempotency key, as record.LastUseOfKey does.
+type KeyLookup func(record.Reader, *record.Partition, *record.StreamEntry) (*record.Published, error)
+
+// LiveAt returns the lookup of the keys that are unexpired at a time.
+func LiveAt(now policy.Time) KeyLookup {
+	return func(r record.Reader, p *record.Partition, e *record.StreamEntry) (*record.Published, error) {
+		meta, err := record.ReadMeta(r)
+		if err != nil {
+			return nil, err
+		}
+		return record.LiveKey(r, nil, p, e, &meta.Reset, now)
+	}
+}
+
 // HolderOfKey finds the holder of an idempotency key. The window of a delayed publish does not end while it waits.
-// An appended event is found only by a key that is unexpired at a time, unless that is 0.
 func HolderOfKey(
-	r record.Reader, name record.Part, orderingKey, key string, liveAt policy.Time,
+	r record.Reader, name record.Part, orderingKey, key string, appended KeyLookup,
 ) (h PublishOfKey, err error) {
 	b, held, err := r.Get(record.DedupKey(nil, name.Namespace, name.Key, orderingKey, key))
 	if err != nil {
@@ -87,16 +100,7 @@ func HolderOfKey(
 	if err != nil {
 		return h, err
 	}
-	meta, err := record.ReadMeta(r)
-	if err != nil {
-		return h, err
-	}
-	var first *record.Published
-	if e := (&record.StreamEntry{OrderingKey: orderingKey, IdempotencyKey: key}); liveAt == 0 {
-		first, err = record.LastUseOfKey(r, p, e)
-	} else {
-		first, err = record.LiveKey(r, nil, p, e, &meta.Reset, liveAt)
-	}
+	first, err := appended(r, p, &record.StreamEntry{OrderingKey: orderingKey, IdempotencyKey: key})
 	if first != nil {
 		h.Appended = first.EventID(name)
 		h.Until = first.Until

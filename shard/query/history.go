@@ -15,22 +15,28 @@ func ReadHours(
 		return err
 	}
 	for i := range lanes {
-		open := &lanes[i].Hour
-		if open.IsZero() || open.Start < from {
-			continue
-		}
-		if open.Start < to && open.Outcomes != (record.Outcomes{}) {
-			fn(open.Start, &open.Outcomes)
-		}
-		err := ScanHours(r, lanes[i].ID, from, to, func(hour policy.Time, o *record.Outcomes) bool {
-			fn(hour, o)
-			return true
-		})
-		if err != nil {
+		if err := ReadLaneHours(r, &lanes[i], from, to, fn); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// ReadLaneHours is ReadHours for one lane.
+func ReadLaneHours(
+	r record.Reader, l *record.LaneRecord, from, to policy.Time, fn func(policy.Time, *record.Outcomes),
+) error {
+	open := &l.Hour
+	if open.IsZero() || open.Start < from {
+		return nil
+	}
+	if open.Start < to && open.Outcomes != (record.Outcomes{}) {
+		fn(open.Start, &open.Outcomes)
+	}
+	return ScanHours(r, l.ID, from, to, func(hour policy.Time, o *record.Outcomes) bool {
+		fn(hour, o)
+		return true
+	})
 }
 
 // ScanHours calls fn with the saved hours of a lane that begin in [from, to), until it returns false.

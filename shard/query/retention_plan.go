@@ -52,7 +52,9 @@ func PlanLeadersTrim(
 	if err != nil {
 		return plan, err
 	}
-	if plan.Readers.Pushes > 0 && held > now && leeway.Unpinned < max(plan.Through, 1) {
+	// Without the leader's knowledge, as in apply, a running backup needs every entry.
+	pinned := leeway.Unpinned == 0 || leeway.Unpinned < plan.Through
+	if plan.Readers.Pushes > 0 && held > now && pinned {
 		plan.Through = max(p.Trimmed, p.Back(leeway.Unpinned, 0))
 		plan.Wake = min(plan.Wake, held)
 		plan.Aged = plan.Aged && plan.Through > p.Trimmed

@@ -104,58 +104,57 @@ type Chain struct {
 	Missing []Name
 }
 
-// Chains lists every round, and returns the chains from old to new.
-func (a *Archive) Chains(ctx context.Context) (chains []Chain, err error) {
+// eachRoundAfter visits the listed rounds that follow a round, from old to new.
+func (a *Archive) eachRoundAfter(ctx context.Context, base Name, visit func(r Name, bytes int64)) error {
 	folders, _, err := a.folders(ctx)
 	if err != nil {
-		return nil, err
-	}
-	for _, folder := range folders {
-		rounds, err := a.roundsIn(ctx, folder)
-		if err != nil {
-			return nil, err
-		}
-		for _, r := range rounds {
-			if len(chains) == 0 || chains[len(chains)-1].Last.Chain != r.Chain {
-				chains = append(chains, Chain{First: r.Name, Last: r.Name})
-			}
-			c := &chains[len(chains)-1]
-			if r.Sequence > c.Last.Sequence+1 {
-				c.Missing = append(c.Missing, c.Last.Next())
-			}
-			c.Last = r.Name
-			c.Bytes += r.bytes
-		}
-	}
-	if len(chains) > 0 {
-		newest := &chains[len(chains)-1]
-		newest.Last, err = a.lastAfter(ctx, newest.Last)
-	}
-	return chains, err
-}
-
-// SizeAfter counts the rounds that follow a round, and their stored bytes.
-func (a *Archive) SizeAfter(ctx context.Context, base Name) (rounds, bytes int64, err error) {
-	folders, _, err := a.folders(ctx)
-	if err != nil {
-		return 0, 0, err
+		return err
 	}
 	for _, folder := range folders {
 		if folder.folder() < base.folder() {
 			continue
 		}
-		listed, err := a.roundsIn(ctx, folder)
+		rounds, err := a.roundsIn(ctx, folder)
 		if err != nil {
-			return 0, 0, err
+			return err
 		}
-		for _, r := range listed {
+		for _, r := range rounds {
 			if r.Compare(base) > 0 {
-				rounds++
-				bytes += r.bytes
+				visit(r.Name, r.bytes)
 			}
 		}
 	}
-	return rounds, bytes, nil
+	return nil
+}
+
+// Chains lists every round, and returns the chains from old to new.
+func (a *Archive) Chains(ctx context.Context) (chains []Chain, err error) {
+	err = a.eachRoundAfter(ctx, Name{}, func(r Name, bytes int64) {
+		if len(chains) == 0 || chains[len(chains)-1].Last.Chain != r.Chain {
+			chains = append(chains, Chain{First: r, Last: r})
+		}
+		c := &chains[len(chains)-1]
+		if r.Sequence > c.Last.Sequence+1 {
+			c.Missing = append(c.Missing, c.Last.Next())
+		}
+		c.Last = r
+		c.Bytes += bytes
+	})
+	if err != nil || len(chains) == 0 {
+		return nil, err
+	}
+	newest := &chains[len(chains)-1]
+	newest.Last, err = a.lastAfter(ctx, newest.Last)
+	return chains, err
+}
+
+// SizeAfter counts the rounds that follow a round, and their stored bytes.
+func (a *Archive) SizeAfter(ctx context.Context, base Name) (rounds, bytes int64, err error) {
+	err = a.eachRoundAfter(ctx, base, func(_ Name, size int64) {
+		rounds++
+		bytes += size
+	})
+	return rounds, bytes, err
 }
 
 // removeAtOnce bounds the concurrent requests of RemoveBefore.

@@ -81,20 +81,18 @@ func (f *Forecast) addLane(r record.Reader, l *record.LaneRecord) error {
 		return nil
 	}
 	var counts [2]uint64
-	count := func(hour policy.Time, o *record.Outcomes) bool {
-		for i := range counts {
-			if f.edges[i] <= hour && hour < f.edges[i+1] {
-				counts[i] += o.Delivered
-			}
+	err := query.ReadLaneHours(r, l, f.edges[0], f.edges[2], func(hour policy.Time, o *record.Outcomes) {
+		if hour < f.edges[1] {
+			counts[0] += o.Delivered
+		} else {
+			counts[1] += o.Delivered
 		}
-		return true
-	}
-	count(l.Hour.Start, &l.Hour.Outcomes)
-	if err := query.ScanHours(r, l.ID, f.edges[0], f.edges[2], count); err != nil {
+	})
+	if err != nil {
 		return err
 	}
 	d, _, err := record.NewestDestination(r, l.Namespace, l.Destination)
-	keep := cmp.Or(d.Retention, trim.DefaultRetention)
+	keep := trim.RetentionOf(&d, record.StateDelivered)
 	payloadLife, limited := d.PayloadLife()
 	content := float64(l.Tally.Bytes) / float64(max(l.Tally.Messages, 1))
 	for i, n := range counts {

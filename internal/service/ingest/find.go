@@ -13,7 +13,6 @@ import (
 	"github.com/sealane/sealane/internal/replica/group"
 	"github.com/sealane/sealane/internal/replica/read"
 	"github.com/sealane/sealane/internal/stream"
-	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/query"
 	"github.com/sealane/sealane/shard/record"
 )
@@ -58,7 +57,7 @@ func (s *Service) findByKey(ctx context.Context, m naming) (id record.MessageID,
 	if err != nil {
 		return id, nil, err
 	}
-	holder, sh, err := s.holderOfKey(ctx, d, m.GetOrderingKey(), m.GetIdempotencyKey(), 0)
+	holder, sh, err := s.holderOfKey(ctx, d, m.GetOrderingKey(), m.GetIdempotencyKey(), record.LastUseOfKey)
 	id, appended := holder.Delayed, holder.Appended
 	switch {
 	case err != nil || !id.IsZero():
@@ -71,14 +70,13 @@ func (s *Service) findByKey(ctx context.Context, m naming) (id record.MessageID,
 }
 
 // holderOfKey returns the delayed publish or else the appended event that has an idempotency key, and the key's shard.
-// See query.HolderOfKey for liveAt.
 func (s *Service) holderOfKey(
-	ctx context.Context, d *definitions.Definition, orderingKey, key string, liveAt policy.Time,
+	ctx context.Context, d *definitions.Definition, orderingKey, key string, appended query.KeyLookup,
 ) (holder query.PublishOfKey, sh *group.Shard, err error) {
 	partition := catalog.SlotOf(orderingKey, key, nil, uint32(len(d.Shards)))
 	sh = d.Shards[partition]
 	err = s.reader.Confirmed(ctx, sh, true, func(v *read.View) (err error) {
-		holder, err = query.HolderOfKey(v.State, d.Part(partition), orderingKey, key, liveAt)
+		holder, err = query.HolderOfKey(v.State, d.Part(partition), orderingKey, key, appended)
 		return err
 	})
 	return holder, sh, err

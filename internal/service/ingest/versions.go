@@ -14,6 +14,7 @@ import (
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/shard/query"
 	"github.com/sealane/sealane/shard/record"
 )
 
@@ -69,7 +70,7 @@ func (p Publisher) refuseUnlessRepeated(
 		return refusal
 	}
 	now := policy.Time(time.Now().UnixNano())
-	holder, _, err := p.s.holderOfKey(ctx, d, entry.OrderingKey, entry.IdempotencyKey, now)
+	holder, _, err := p.s.holderOfKey(ctx, d, entry.OrderingKey, entry.IdempotencyKey, query.LiveAt(now))
 	if err == nil && holder.Until < now {
 		return refusal
 	}

@@ -35,8 +35,8 @@ const (
 	RecheckEvery = 24 * time.Hour
 )
 
-// retentionOf returns how long a destination keeps a generation that has ended in the given state.
-func retentionOf(d *record.Destination, s record.GenerationState) time.Duration {
+// RetentionOf returns how long a destination keeps a generation that has ended in the given state.
+func RetentionOf(d *record.Destination, s record.GenerationState) time.Duration {
 	if s == record.StateDeadLettered || s == record.StateExpired {
 		if d.DeadLetterRetention > 0 {
 			return d.DeadLetterRetention

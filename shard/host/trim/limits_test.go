@@ -13,7 +13,7 @@ func TestRetention(t *testing.T) {
 		record.StateDelivered: time.Hour, record.StateCancelled: time.Hour, record.StateSuperseded: time.Hour,
 		record.StateDeadLettered: record.DefaultDeadLetterRetention, record.StateExpired: record.DefaultDeadLetterRetention,
 	} {
-		if got := retentionOf(d, s); got != want {
+		if got := RetentionOf(d, s); got != want {
 			t.Errorf("%s is kept %s, want %s", s, got, want)
 		}
 	}

@@ -338,7 +338,7 @@ func shortestRetention(reader record.Reader, id record.LaneID) (time.Duration, e
 		return stamp.Never, nil
 	}
 	d, _, err := record.NewestDestination(reader, l.Namespace, l.Destination)
-	keep := min(retentionOf(&d, record.StateDelivered), retentionOf(&d, record.StateDeadLettered))
+	keep := min(RetentionOf(&d, record.StateDelivered), RetentionOf(&d, record.StateDeadLettered))
 	if life, limited := d.PayloadLife(); limited {
 		keep = min(keep, life)
 	}
@@ -511,7 +511,7 @@ func (tr *Trimmer) endPass() {
 // trimAges returns the ages at which a generation in this state may be removed: its retention and, if that is longer,
 // the time for which its idempotency key is remembered.
 func trimAges(d *record.Destination, s record.GenerationState) []time.Duration {
-	ages := []time.Duration{retentionOf(d, s)}
+	ages := []time.Duration{RetentionOf(d, s)}
 	if d.IdempotencyWindow > ages[0] {
 		ages = append(ages, d.IdempotencyWindow)
 	}
