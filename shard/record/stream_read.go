@@ -170,7 +170,16 @@ func OffsetBefore(p *Partition, r Reader, at policy.Time) (uint64, error) {
 	return low, nil
 }
 
-// OlderThan returns the offset of the last entry that has reached an age, or Trimmed if none has.
+// OlderThan returns the offset of the last entry that has reached an age, or Trimmed if none has. Usually few have, so
+// the search widens from the oldest entry on, and reads no distant block for them.
 func (p *Partition) OlderThan(r Reader, age time.Duration, now policy.Time) (uint64, error) {
-	return OffsetBefore(p, r, max(now.Add(-age).Add(1), 0))
+	window := *p
+	for length := uint64(1); ; length *= 16 {
+		window.Head = min(p.Head, p.Forward(window.Trimmed, length))
+		last, err := OffsetBefore(&window, r, max(now.Add(-age).Add(1), 0))
+		if err != nil || last < window.Head || last >= p.Head {
+			return last, err
+		}
+		window.Trimmed = last
+	}
 }
