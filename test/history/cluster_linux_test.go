@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -92,6 +93,7 @@ func (c *cluster) add(id string) *realnode.Node {
 }
 
 func (c *cluster) start(flags ...string) {
+	syscall.Sync() // or the first syncs of the nodes would wait for the files that were copied or compiled
 	c.nodes.Start(flags...)
 	c.client = c.nodes.Dial(client.Options{})
 	c.awaitHealthy()

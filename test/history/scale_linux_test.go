@@ -48,7 +48,7 @@ func scale(b *testing.B) {
 		GroupCacheBytes: 8 * mib,
 	}, *messages, payloadOf)
 	defer g.close(c)
-	const step = 6 * time.Hour
+	const step = 12 * time.Hour
 	for period := range 3 {
 		var mostBytes int64
 		var mostFiles int
