@@ -234,7 +234,7 @@ for-releases = for release in $(RELEASES); do \
   released="$$(test/compat/release source $$release)"; \
   if [ -z "$$released" ]; then echo "SKIPPED: $(1) of release $$release"; else (set -x; $(2)); fi; done
 
-# The changelog lists the intended breaks of the last release, so only that one can be compared.
+# test/compat/breaks.txt has the intended breaks of the last release, so only that one can be compared.
 verify-proto-compat verify-go-compat: RELEASES = $$(test/compat/release names | tail -1)
 APICHECK := $(ROOMY) $(GO) run ./test/compat/internal/apicheck
 

@@ -8,10 +8,9 @@ import (
 
 	"github.com/sealane/sealane/test/compat/internal/breaks"
 	"github.com/sealane/sealane/test/support/programs"
-	"github.com/sealane/sealane/test/support/testfile"
 )
 
-// checkRemoved requires the changelog to list exactly the released items that are not among the current ones. The example
+// checkRemoved requires breaks.txt to list exactly the released items that are not among the current ones. The example
 // must be a released item, which shows that the lists were parsed.
 func checkRemoved(t *testing.T, r release, kind breaks.Kind, released, current []string, example string) {
 	t.Helper()
@@ -19,7 +18,7 @@ func checkRemoved(t *testing.T, r release, kind breaks.Kind, released, current [
 		t.Fatalf("%q is not among the released items %q", example, released)
 	}
 	gone := slices.DeleteFunc(slices.Clone(released), func(s string) bool { return slices.Contains(current, s) })
-	must(t, breaks.Check(string(testfile.Read(t, root+"/CHANGELOG.md")), r.name, kind, gone))
+	must(t, breaks.Check(root, r.name, kind, gone))
 }
 
 var (

@@ -5,8 +5,6 @@ package main
 import (
 	"flag"
 	"log"
-	"os"
-	"path/filepath"
 
 	"github.com/sealane/sealane/test/compat/internal/breaks"
 )
@@ -23,11 +21,7 @@ func main() {
 	}
 }
 
-func check(buf, release, releasedDir, currentDir string) error {
-	changelog, err := os.ReadFile(filepath.Join(currentDir, "CHANGELOG.md"))
-	if err != nil {
-		return err
-	}
+func check(buf, release, releasedDir, currentDir string) (err error) {
 	var found []string
 	kind := breaks.Go
 	if buf == "" {
@@ -39,5 +33,5 @@ func check(buf, release, releasedDir, currentDir string) error {
 	if err != nil {
 		return err
 	}
-	return breaks.Check(string(changelog), release, kind, found)
+	return breaks.Check(currentDir, release, kind, found)
 }

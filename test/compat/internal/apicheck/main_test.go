@@ -5,24 +5,25 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sealane/sealane/test/compat/internal/breaks"
 	"github.com/sealane/sealane/test/support/programs"
 	"github.com/sealane/sealane/test/support/testfile"
 )
 
 // testListing requires that a break passes only if it is listed, and that a listed one must occur.
-func testListing(t *testing.T, buf, released, broken, comment string) {
+func testListing(t *testing.T, buf, released, broken, line string) {
 	for _, c := range []struct {
 		name, current, listed string
 		want                  string // in the error; empty for none
 	}{
 		{"no break", released, "", ""},
-		{"listed", broken, comment, ""},
-		{"unlisted", broken, "", "its line:\n" + comment},
-		{"listed, and does not occur", released, comment, "do not occur:\n" + comment},
+		{"listed", broken, line, ""},
+		{"unlisted", broken, "", "breaks.txt:\n" + line},
+		{"listed, and does not occur", released, line, "do not occur:\n" + line},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			changelog := "## 0.2\n\n- Stop using B.\n" + c.listed + "\n\n## 0.1\n"
-			testfile.Write(t, filepath.Join(c.current, "CHANGELOG.md"), []byte(changelog))
+			testfile.Write(t, filepath.Join(c.current, "CHANGELOG.md"), []byte("## 0.2\n\n| Use B |\n\n## 0.1\n"))
+			testfile.Write(t, filepath.Join(c.current, breaks.List), []byte("# Use B\n"+c.listed))
 			err := check(buf, "0.1", released, c.current)
 			if c.want == "" && err != nil || c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want)) {
 				t.Errorf("got %v, want %q", err, c.want)
@@ -34,7 +35,7 @@ func testListing(t *testing.T, buf, released, broken, comment string) {
 func TestGoBreaksMustBeListed(t *testing.T) {
 	released := tree{"client": "func A() {}; func B() {}"}.write(t)
 	broken := tree{"client": "func A() {}"}.write(t)
-	testListing(t, "", released, broken, "  <!-- break go: client: B: removed -->")
+	testListing(t, "", released, broken, "go: client: B: removed")
 }
 
 func TestProtoBreaksMustBeListed(t *testing.T) {
@@ -46,7 +47,7 @@ func TestProtoBreaksMustBeListed(t *testing.T) {
 	}
 	released := module("message A {} message B {}")
 	testListing(t, buf, released, module("message A {}"),
-		`  <!-- break proto: a.proto: Previously present message "B" was deleted from file. -->`)
+		`proto: a.proto: Previously present message "B" was deleted from file.`)
 
 	if found, err := compareProtos(buf, released, module("message A {")); err == nil {
 		t.Errorf("protos that do not compile gave %q and no error", found)

@@ -1,17 +1,24 @@
-// Package breaks compares the incompatible changes that a check has found with those that the changelog announces.
+// Package breaks compares the incompatible changes that a check has found with the intended ones.
 //
-// An intended break is an HTML comment at the end of the changelog's entry that gives the upgrade step:
+// List has a line for each intended break of the last release. Above it stands a comment that quotes the changelog's
+// row with the upgrade step:
 //
-//	<!-- break go: client: Options.Static: removed -->
+//	# Use `Options.Static`
+//	go: client: Options.Static: removed
 package breaks
 
 import (
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 )
+
+// List is the path of the list within the repository.
+const List = "test/compat/breaks.txt"
 
 // Kind names the check that finds a break.
 type Kind string
@@ -25,35 +32,32 @@ const (
 	ServedMetric Kind = "served"
 )
 
-var (
-	anyComment = regexp.MustCompile(`<!--\s*break`)
-	comment    = regexp.MustCompile(`^  <!-- break (go|proto|cli|metric|served): .+ -->$`)
-)
+var breakLine = regexp.MustCompile(`^(go|proto|cli|metric|served): .+$`)
 
-// Check fails unless the entries of the changelog that are newer than the release list exactly the breaks found.
-func Check(changelog, release string, kind Kind, found []string) error {
-	listed, err := listedSince(changelog, release)
+// Check fails unless the repository at root lists exactly the breaks found, and announces each in its changelog.
+func Check(root, release string, kind Kind, found []string) error {
+	listed, err := read(root, release)
 	if err != nil {
 		return err
 	}
-	prefix := fmt.Sprintf("  <!-- break %s: ", kind)
-	var comments, unlisted, stale []string
+	prefix := string(kind) + ": "
+	var lines, unlisted, stale []string
 	for _, text := range found {
-		c := prefix + strings.Join(strings.Fields(text), " ") + " -->"
-		comments = append(comments, c)
-		if !slices.Contains(listed, c) {
-			unlisted = append(unlisted, c)
+		line := prefix + strings.Join(strings.Fields(text), " ")
+		lines = append(lines, line)
+		if !slices.Contains(listed, line) {
+			unlisted = append(unlisted, line)
 		}
 	}
-	for _, c := range listed {
-		if strings.HasPrefix(c, prefix) && !slices.Contains(comments, c) {
-			stale = append(stale, c)
+	for _, line := range listed {
+		if strings.HasPrefix(line, prefix) && !slices.Contains(lines, line) {
+			stale = append(stale, line)
 		}
 	}
 	return errors.Join(
 		report(unlisted, "these changes break programs that use release %s. Undo each, or give its upgrade step in "+
-			"CHANGELOG.md and end that entry with its line", release),
-		report(stale, "CHANGELOG.md lists these breaks of release %s, but they do not occur", release),
+			"CHANGELOG.md and add its line to "+List, release),
+		report(stale, List+" has these breaks of release %s, but they do not occur", release),
 	)
 }
 
@@ -64,20 +68,29 @@ func report(lines []string, format, release string) error {
 	return fmt.Errorf("%s:\n%s", fmt.Sprintf(format, release), strings.Join(lines, "\n"))
 }
 
-// listedSince returns the comments above the heading of a release.
-func listedSince(changelog, release string) (listed []string, err error) {
-	inEntry := false
-	for i, line := range strings.Split(changelog, "\n") {
-		if line == "## "+release {
-			return listed, nil
-		}
-		if anyComment.MatchString(line) {
-			if !inEntry || !comment.MatchString(line) {
-				return nil, fmt.Errorf("CHANGELOG.md:%d: a break is an indented line of an entry that matches %s", i+1, comment)
-			}
+// read returns the listed breaks. The row that each quotes must stand above the changelog's heading of a release.
+func read(root, release string) (listed []string, err error) {
+	changelog, changelogErr := os.ReadFile(filepath.Join(root, "CHANGELOG.md"))
+	list, listErr := os.ReadFile(filepath.Join(root, List))
+	if err := errors.Join(changelogErr, listErr); err != nil {
+		return nil, err
+	}
+	newer, _, ok := strings.Cut(string(changelog), "\n## "+release+"\n")
+	if !ok {
+		return nil, fmt.Errorf("CHANGELOG.md has no heading for release %s", release)
+	}
+	var row string
+	for i, line := range strings.Split(string(list), "\n") {
+		switch {
+		case line == "" || strings.HasPrefix(line, "#"):
+			row = strings.TrimPrefix(line, "# ")
+		case !breakLine.MatchString(line):
+			return nil, fmt.Errorf("%s:%d: a break must match %s", List, i+1, breakLine)
+		case row == "" || !strings.Contains(newer, "| "+row+" |"):
+			return nil, fmt.Errorf("%s:%d: no comment above it quotes a row of CHANGELOG.md since %s", List, i+1, release)
+		default:
 			listed = append(listed, line)
 		}
-		inEntry = strings.HasPrefix(line, "- ") || inEntry && strings.HasPrefix(line, "  ")
 	}
-	return nil, fmt.Errorf("CHANGELOG.md has no heading for release %s", release)
+	return listed, nil
 }

@@ -1,39 +1,43 @@
 package breaks
 
 import (
+	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/sealane/sealane/test/support/testfile"
 )
 
 func TestCheck(t *testing.T) {
 	const (
-		removed  = "client: Old: removed"
-		comment  = "  <!-- break go: client: Old: removed -->\n"
-		entry    = "- Call `New` in place\n  of `Old`.\n"
-		newest   = "## 0.2 (under development)\n\n"
-		released = "\n## 0.1\n\n"
+		removed   = "client: Old: removed"
+		line      = "go: " + removed
+		comment   = "# Call `Old`\n"
+		changelog = "## 0.2\n\n| Call `Old` | Before | Call `New`. |\n\n## 0.1\n\n| Call `Older` | Before | Call `Old`. |\n"
 	)
 	for _, c := range []struct {
-		name, changelog string
-		found           []string
-		want            string // in the error; empty for none
+		name, release, list string
+		found               []string
+		want                string // in the error; empty for none
 	}{
-		{"no break", newest + entry + released, nil, ""},
-		{"listed", newest + entry + comment + released, []string{removed}, ""},
-		{"unlisted", newest + entry + released, []string{removed}, "its line:\n" + strings.TrimSuffix(comment, "\n")},
-		{"listed, and does not occur", newest + entry + comment + released, nil, "do not occur"},
-		{"one of two is listed", newest + entry + comment + released, []string{removed, "a: B: removed"}, "a: B: removed"},
-		{"listed for an earlier release", newest + released + entry + comment, []string{removed}, "break programs"},
-		{"an earlier release's break", newest + released + entry + comment, nil, ""},
-		{"another check's break", newest + entry + "  <!-- break cli: a -->\n" + released, nil, ""},
-		{"listed for another check", newest + entry + "  <!-- break cli: a -->\n" + released, []string{"a"}, "go: a"},
-		{"without an entry", newest + comment + released, []string{removed}, "CHANGELOG.md:3"},
-		{"apart from its entry", newest + entry + "\n" + comment + released, []string{removed}, "CHANGELOG.md:6"},
-		{"unknown kind", newest + entry + "  <!-- break rust: a -->\n" + released, nil, "CHANGELOG.md:5"},
-		{"unknown release", newest + entry + "\n## 0.10\n", nil, "no heading"},
+		{"no break", "0.1", "", nil, ""},
+		{"listed", "0.1", comment + line, []string{removed}, ""},
+		{"unlisted", "0.1", "", []string{removed}, "breaks.txt:\n" + line},
+		{"listed, and does not occur", "0.1", comment + line, nil, "do not occur"},
+		{"one of two is listed", "0.1", comment + line, []string{removed, "a: B: removed"}, "a: B: removed"},
+		{"the row of an earlier release", "0.1", "# Call `Older`\n" + line, []string{removed}, "breaks.txt:2"},
+		{"another check's break", "0.1", comment + "cli: a", nil, ""},
+		{"listed for another check", "0.1", comment + "cli: a", []string{"a"}, "go: a"},
+		{"without a row", "0.1", line, []string{removed}, "breaks.txt:1"},
+		{"apart from its row", "0.1", comment + "\n" + line, []string{removed}, "breaks.txt:3"},
+		{"unknown kind", "0.1", comment + "rust: a", nil, "breaks.txt:2"},
+		{"unknown release", "0.10", "", nil, "no heading"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			err := Check(c.changelog, "0.1", Go, c.found)
+			root := t.TempDir()
+			testfile.Write(t, filepath.Join(root, "CHANGELOG.md"), []byte(changelog))
+			testfile.Write(t, filepath.Join(root, List), []byte(c.list))
+			err := Check(root, c.release, Go, c.found)
 			if c.want == "" && err != nil || c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want)) {
 				t.Errorf("got %v, want %q", err, c.want)
 			}
