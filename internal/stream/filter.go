@@ -76,17 +76,23 @@ func (f *Filter) MatchesAt(e Labels, offset uint64) bool {
 	if f.None || f.Origin != "" && f.Origin != e.Origin || !strings.HasPrefix(e.Origin, f.OriginPrefix) {
 		return false
 	}
+	_, refused := f.RefusingAttribute(e)
+	return !refused && f.MatchesType(e, offset)
+}
+
+// RefusingAttribute returns the name of the first attribute for which an entry has no value that the filter wants.
+func (f *Filter) RefusingAttribute(e Labels) (name string, refused bool) {
 	for _, want := range f.Attributes {
 		if !slices.Contains(e.Attributes, want) {
-			return false
+			return want.Name, true
 		}
 	}
 	for _, want := range f.Choices {
 		if !slices.ContainsFunc(e.Attributes, want.matches) {
-			return false
+			return want.Name, true
 		}
 	}
-	return f.MatchesType(e, offset)
+	return "", false
 }
 
 // MatchesType reports whether the filter selects the type of the entry at an offset. Any version selects the event.

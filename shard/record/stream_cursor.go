@@ -209,3 +209,20 @@ func DecodeCursorInto(c *Cursor, b []byte) error {
 	c.First = d.optionalUint(tagFirstRecorded, maxUint64)
 	return d.Finish()
 }
+
+// Waited returns how much of a group's lifetime an unread entry has used up. It is 0 in a group without a lifetime.
+func (c *Cursor) Waited(e *StreamEntry, lifetime time.Duration, now policy.Time) time.Duration {
+	if c.ReadableSince == 0 || lifetime == time.Duration(policy.MaxTime) {
+		return 0
+	}
+	since := max(e.At, c.ReadableSince)
+	if e.OrderingKey != "" && c.KeyReleased > since {
+		// A consumer that is busy with a slow message reads the key's next entry late. An idle consumer would have
+		// queued that entry behind the key, where its lifetime does not run. So in both cases the entry's lifetime
+		// starts when the key becomes free.
+		if key := OrderHash(e.OrderingKey); string(key[:]) == c.ReleasedKey {
+			since = c.KeyReleased
+		}
+	}
+	return max(now.Sub(since), 0)
+}

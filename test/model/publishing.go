@@ -235,6 +235,13 @@ func (w *World) Awaits(c *Customer, t *Target, m *Message) bool {
 // tooLate reports whether an event's expire_at has passed while it waited in the stream.
 func (w *World) tooLate(m *Message) bool { return m.inStream() && passed(m.ExpireAt, w.Now) }
 
+// outlived reports whether a group's lifetime has ended while an event waited in the stream. With an ordering key it may
+// yet wait behind a message, where its lifetime does not run.
+func (w *World) outlived(c *Customer, t *Target, m *Message) bool {
+	over := t.Kind == Group && m.inStream() && t.Lifetime > 0 && w.Now.Sub(m.Made) >= t.Lifetime
+	return over && (c.Event(m.Event).OrderingKey == "" || !t.Has((*Message).Queued))
+}
+
 // take moves an event from the stream into a target's queue, unless the target refuses it.
 func (w *World) take(c *Customer, t *Target, m *Message) {
 	m.Unread = false

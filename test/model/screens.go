@@ -142,7 +142,8 @@ func (w *World) show(c *Customer, want map[Fact][]string) {
 		say(t.Name, "", "disabled", t.Disabled)
 		say(t.Name, "", "closed", t.Closed)
 		count := func(condition func(*Message) bool) int { return len(t.where(condition)) }
-		say(t.Name, "", "waiting", count(func(m *Message) bool { return w.Awaits(c, t, m) && !w.tooLate(m) }))
+		waits := func(m *Message) bool { return w.Awaits(c, t, m) && !w.tooLate(m) && !w.outlived(c, t, m) }
+		say(t.Name, "", "waiting", count(waits))
 		say(t.Name, "", "failed", count(func(m *Message) bool { return m.failed() && !m.Gone && !t.covered(m) }))
 	}
 
@@ -242,7 +243,8 @@ func (w *World) traced(c *Customer, t *Target, e *Event) []any {
 	if fates[0] == "DISABLED" && (w.halted(c) || t.Paused || t.Off || has(Uncertain)) {
 		fates = append(fates, "WAITING") // for something else too
 	}
-	if passed(e.ExpireAt, w.Now) && has(InStream) {
+	outlived := slices.ContainsFunc(all, func(m *Message) bool { return w.outlived(c, t, m) })
+	if passed(e.ExpireAt, w.Now) && has(InStream) || outlived {
 		fates = append(fates, "EXPIRED")
 	}
 	return fates

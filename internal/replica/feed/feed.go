@@ -9,6 +9,7 @@ package feed
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/replica/group"
@@ -67,7 +68,8 @@ type Feed struct {
 	Destination catalog.Version
 
 	set       *Set
-	owned     bool // by its destination
+	owned     bool          // by its destination
+	lifetime  time.Duration // of a group's messages, or else 0
 	withdrawn record.Withdrawals
 	lanes     map[uint32]*lane // by slot
 }
@@ -104,6 +106,13 @@ func (s *Set) Open(sh *group.Shard, name record.Part) (*Feed, error) {
 		if f.Destination, _, err = catalog.Newest(control, name.Namespace, definition.Destination); err != nil {
 			return nil, err
 		}
+	}
+	if c.Type == stream.Group {
+		limits, _, err := record.NewestDestination(v.State, name.Namespace, name.Key)
+		if err != nil {
+			return nil, err
+		}
+		f.lifetime = limits.Retry.Lifetime
 	}
 	if c.Type != stream.EventStore { // whose reader gets withdrawn events too
 		f.withdrawn, err = record.GetWithdrawals(v.State, name.Namespace)

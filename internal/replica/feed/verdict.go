@@ -117,3 +117,13 @@ func (f *Feed) IgnoreWithdrawals() { f.withdrawn = nil }
 func (f *Feed) TooLate(e *record.StreamEntry) bool {
 	return e.ExpireAt != 0 && e.ExpireAt <= f.View.Now && f.Cursor.Type != stream.EventStore
 }
+
+// Outlived reports whether an unread entry has waited for longer than its group's lifetime. One with an ordering key
+// may still be queued behind a pending message, where its lifetime does not run.
+func (f *Feed) Outlived(e *record.StreamEntry) bool {
+	if f.lifetime == 0 || f.Cursor.Waited(e, f.lifetime, f.View.Now) < f.lifetime {
+		return false
+	}
+	l, err := f.lane(f.slotOf(e))
+	return e.OrderingKey == "" || err == nil && l.Counts.Pending() == 0
+}

@@ -84,18 +84,21 @@ func (f *Feed) CountAll() (uint64, error) {
 // count reads up to most entries. Once nothing tells the later ones apart, it adds those without reading them.
 func (f *Feed) count(b *sealanev1.Backlog, most int) error {
 	var n, last uint64
-	scanned := 0
+	var scanned int
+	var takesRest bool
 	err := f.Scan(func(e *record.StreamEntry, waits bool) bool {
-		if waits && !f.TooLate(e) {
+		if waits && !f.TooLate(e) && !f.Outlived(e) {
 			n++
 		}
 		last = e.Offset
 		scanned++
-		return scanned < most && !f.takesAll(last)
+		old := f.lifetime > 0 && f.View.Now.Sub(max(e.At, f.Cursor.ReadableSince)) >= f.lifetime
+		takesRest = !old && f.takesAll(last)
+		return scanned < most && !takesRest
 	})
 	f.set.budget -= scanned
 	if rest := f.Partition.Count(last, f.Partition.Head); scanned > 0 && rest > 0 {
-		if f.takesAll(last) {
+		if takesRest {
 			n += rest
 		} else {
 			b.AtLeast = true

@@ -115,6 +115,8 @@ func (a *absence) explain(ctx context.Context) error {
 	case a.Waits && a.feed.TooLate(a.entry):
 		a.is(sealanev1.Fate_EXPIRED, "Its expire_at passed at %s, while it waited in the stream.",
 			timeText(convert.Timestamp(a.entry.ExpireAt).AsTime()))
+	case a.Waits && a.feed.Outlived(a.entry):
+		a.is(sealanev1.Fate_EXPIRED, "The group's lifetime has ended while it waited in the stream.")
 	case a.Waits:
 		return a.explainWait(ctx)
 	default:
@@ -188,11 +190,14 @@ func (a *absence) filteredOut(filter *stream.Filter, tense string) {
 	}
 	e := a.entry
 	const named = 5
+	attribute, byAttribute := filter.RefusingAttribute(e.Labels)
 	switch version := filter.VersionAt(e.Labels, e.Offset); {
 	case version != e.EventType:
 		a.is(sealanev1.Fate_OTHER_VERSION, "The endpoint's version of this event type %s %s.", tense, version)
+	case byAttribute && filter.MatchesType(e.Labels, e.Offset):
+		a.is(sealanev1.Fate_FILTERED_OUT, "It %s left out by the filter on the attribute %q.", tense, attribute)
 	case filter.MatchesType(e.Labels, e.Offset):
-		a.is(sealanev1.Fate_FILTERED_OUT, "It %s left out by the filter on attributes or origin.", tense)
+		a.is(sealanev1.Fate_FILTERED_OUT, "It %s left out by the filter on its origin.", tense)
 	case e.EventType == "":
 		a.is(sealanev1.Fate_FILTERED_OUT, "It has no type, so it %s left out by the filter, which %[1]s %s.", tense,
 			wording.List(filter.EventTypes, named))

@@ -175,7 +175,7 @@ func (w *leasing) passes(e *record.StreamEntry, withdrawn record.Withdrawals) (b
 func (w *leasing) takeEntry(e *record.StreamEntry, version int) (head bool, err error) {
 	var m *record.Message
 	var g *record.Generation
-	waited := w.waited(e)
+	waited := w.Cursor.Waited(e, w.Limits.Retry.Lifetime, w.Now)
 	if w.makesRows() {
 		w.shareEntry(e)
 		id, row, err := w.addRow()

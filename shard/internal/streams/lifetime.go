@@ -1,8 +1,6 @@
 package streams
 
 import (
-	"time"
-
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/policy"
@@ -18,24 +16,6 @@ func (t *Tx) StartLifetimes(c *record.Cursor) {
 	if c.Type == stream.Group && t.Follows(rules.UnreadEntriesExpire) {
 		c.ReadableSince = t.Now
 	}
-}
-
-// waited returns how much of its lifetime an unread entry has used up. It is 0 in a group without a lifetime.
-func (w *leasing) waited(e *record.StreamEntry) time.Duration {
-	c := w.Cursor
-	if c.ReadableSince == 0 || w.Limits.Retry.Lifetime == time.Duration(policy.MaxTime) {
-		return 0
-	}
-	since := max(e.At, c.ReadableSince)
-	if e.OrderingKey != "" && c.KeyReleased > since {
-		// A consumer that is busy with a slow message reads the key's next entry late. An idle consumer would have
-		// queued that entry behind the key, where its lifetime does not run. So in both cases the entry's lifetime
-		// starts when the key becomes free.
-		if key := record.OrderHash(e.OrderingKey); string(key[:]) == c.ReleasedKey {
-			since = c.KeyReleased
-		}
-	}
-	return max(w.Now.Sub(since), 0)
 }
 
 // isPast reports whether an expire_at is set and has been reached.
