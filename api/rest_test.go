@@ -82,6 +82,7 @@ var restTable = []binding{
 	{"POST /v1/subscriptions/{name}:commit", "SubscriptionService.Commit", "*", ""},
 	{"POST /v1/portalLinks", "PortalService.CreatePortalLink", "*", ""},
 	{"GET /v1/portal", "PortalService.GetPortal", "", ""},
+	{"POST /v1/portal:signTestEvent", "PortalService.SignTestEvent", "*", ""},
 	{"GET /v1/issuers", "SignInService.ListIssuers", "", ""},
 	{"POST /v1/signIn:start", "SignInService.StartSignIn", "*", ""},
 	{"POST /v1/signIn:finish", "SignInService.FinishSignIn", "*", ""},

@@ -5,6 +5,7 @@ import (
 	"context"
 
 	"github.com/sealane/sealane/controlops"
+	"github.com/sealane/sealane/internal/base/auth"
 	"github.com/sealane/sealane/internal/base/quota"
 	"github.com/sealane/sealane/internal/base/tracing"
 	"github.com/sealane/sealane/internal/bug"
@@ -153,12 +154,13 @@ func (n *Node) startServices() *frontend.Services {
 	destination.Inspector = n.inspector
 	queries := queryapi.New(n.groups, n.definitions, n.reader, n.security.Callers, n.proc.Wall, n.refusing)
 	tenants := accessapi.New(n.log, n.security.Callers, n.groups, n.reader, accessapi.Dependencies{
-		Streams:     logs,
-		Control:     control,
-		Definitions: n.definitions,
-		Meter:       n.meter,
-		Intake:      n.intake,
-		ReusePause:  min(accessapi.ReusePause, cmp.Or(n.cfg.Seams.CleanupEvery, accessapi.ReusePause)),
+		Streams:          logs,
+		Control:          control,
+		Definitions:      n.definitions,
+		Meter:            n.meter,
+		Intake:           n.intake,
+		DescribeDeletion: control.DescribeDeletion,
+		ReusePause:       min(accessapi.ReusePause, cmp.Or(n.cfg.Seams.CleanupEvery, accessapi.ReusePause)),
 	})
 	consumers := consume.New(n.proc, n.groups, n.definitions, n.reader, n.refusing)
 	platform := platformapi.New(n.groups, n.definitions, n.reader, n.upgrader, destination)
@@ -204,6 +206,7 @@ func (n *Node) startServices() *frontend.Services {
 	}
 	s.Portal = portal.New(n.cfg, n.security, n.groups, n.definitions, n.httpAddress(), portal.Inner{
 		Ring:        n.installer.Ring,
+		Secret:      outbound.SecretsOf(auth.ClusterKeyFile(n.cfg)),
 		Refused:     n.relay.QuotaRefused,
 		Delivery:    s.Delivery,
 		Query:       s.Query,

@@ -210,12 +210,17 @@ func GetNamespace(r Reader, name string) (Namespace, bool, error) {
 // Namespaces returns up to limit namespaces, sorted by name. The page starts after the name after, or at the first
 // namespace if after is empty. It has only the namespaces whose labels match all selectors; see Labels.Has.
 func Namespaces(r Reader, selectors []string, after string, limit int) ([]Namespace, error) {
+	return NamespacesWhere(r, func(n *Namespace) bool { return n.Labels.HasAll(selectors) }, after, limit)
+}
+
+// NamespacesWhere is Namespaces with any condition.
+func NamespacesWhere(r Reader, wanted func(*Namespace) bool, after string, limit int) ([]Namespace, error) {
 	var out []Namespace
 	// The default namespace is not stored, so it must be inserted at its place in the order. pending means that this is
 	// still to be done.
 	pending := after < DefaultNamespace
 	add := func(n Namespace) bool {
-		if len(out) < limit && n.Labels.HasAll(selectors) {
+		if len(out) < limit && wanted(&n) {
 			out = append(out, n)
 		}
 		return len(out) < limit

@@ -182,7 +182,7 @@ func refusesEveryMethod(t *testing.T, conn *grpc.ClientConn) {
 	for _, method := range methods {
 		err := conn.Invoke(t.Context(), method, &emptypb.Empty{}, &emptypb.Empty{})
 		want := otherUserRefusal
-		if strings.HasSuffix(method, "/GetPortal") {
+		if strings.HasSuffix(method, "/GetPortal") || strings.HasSuffix(method, "/SignTestEvent") {
 			want = "the token of a portal link"
 		}
 		if status.Code(err) != codes.PermissionDenied || !strings.Contains(err.Error(), want) {

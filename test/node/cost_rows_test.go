@@ -15,6 +15,7 @@ var readCosts = []costRow{
 	{onePage, byAdmin, "ListApiKeys", `{}`},
 	{constant, byAdmin | byPortal, "GetCaller", `{}`},
 	{constant, byPortal, "GetPortal", `{}`},
+	{constant, byPortal, "SignTestEvent", `{"destination": "hook"}`},
 	{constant, byAdmin, "ListIssuers", `{}`},
 	{constant, byAdmin, "GetOverview", `{}`},
 	{constant, byOperator, "GetOverview", `{"all_namespaces": true}`},

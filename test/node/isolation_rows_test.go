@@ -63,6 +63,7 @@ var isolationCalls = map[string][]string{
 
 	"PortalService/CreatePortalLink": {`{"streams": ["$stream"]}`},
 	"PortalService/GetPortal":        {`{}`},
+	"PortalService/SignTestEvent":    {`{"destination": "$destination"}`},
 
 	"QueryService/GetMessage": {`{"id": "$dead", "include_payload": true}`, `{"id": "$purged"}`, `{"id": "$leased"}`},
 	"QueryService/ListMessages": {

@@ -331,6 +331,7 @@ func portalLinks(c *portalCase) {
 		u.equal("the rights of "+roles, rest(u, &sealanev1.GetPortalResponse{}, "GET portal", "").Rights, rights)
 		u.text("GET destinations/hook")
 		u.refused("POST messages", `{"destination": "hook"}`, "NOT_FOR_PORTAL", "without the right")
+		u.refused("POST portal:signTestEvent", `{"destination": "hook"}`, "NOT_FOR_PORTAL", "without the right")
 		if !slices.Contains(rights, "edit") {
 			u.refused("PATCH destinations/hook", `{"description": "x"}`, "NOT_FOR_PORTAL", "without the right")
 		}

@@ -22,7 +22,7 @@ import (
 
 // neverSucceed are the calls that get only errors here.
 var neverSucceed = []string{
-	"PortalService_GetPortal", // it needs a portal token
+	"PortalService_GetPortal", "PortalService_SignTestEvent", // they need a portal token
 	// These need an issuer.
 	"SignInService_StartSignIn", "SignInService_FinishSignIn", "SignInService_RevokeSignIn",
 	// These need a cluster from `sealane init`.

@@ -132,6 +132,7 @@ var calls = map[string]Roles{
 
 	sealanev1.PortalService_CreatePortalLink_FullMethodName: readRoles,
 	sealanev1.PortalService_GetPortal_FullMethodName:        Portal, // package portal lists a link's other calls
+	sealanev1.PortalService_SignTestEvent_FullMethodName:    Portal,
 
 	sealanev1.StreamService_ApplyStream_FullMethodName:              Admin,
 	sealanev1.StreamService_DeleteStream_FullMethodName:             Admin,

@@ -226,7 +226,7 @@ func withDetails(err error, more ...protoadapt.MessageV1) *status.Status {
 			details = append(details, bad)
 		}
 	}
-	if also, ok := errors.AsType[*metadataError](err); ok {
+	for also, ok := errors.AsType[*metadataError](err); ok; also, ok = errors.AsType[*metadataError](also.error) {
 		if info.Metadata == nil {
 			info.Metadata = map[string]string{}
 		}

@@ -72,6 +72,7 @@ var objects = map[string]string{
 
 	"PortalService/CreatePortalLink": "portal_link",
 	"PortalService/GetPortal":        notAudited,
+	"PortalService/SignTestEvent":    notAudited,
 
 	"QueryService/CountDeadLetters":         notAudited,
 	"QueryService/GetCaller":                notAudited,

@@ -12,8 +12,9 @@ import (
 
 // The error classes of refusals whose cause only the body of the response tells.
 const (
-	ClassDeleted = policy.ClassWebhookDeleted
-	ClassForum   = "CHAT_THREAD_MISSING"
+	ClassDeleted  = policy.ClassWebhookDeleted
+	ClassForum    = "CHAT_THREAD_MISSING"
+	ClassArchived = "CHAT_CHANNEL_ARCHIVED"
 )
 
 // discordClasses has the error class for some of Discord's error codes.
@@ -21,6 +22,9 @@ var discordClasses = map[int]string{10015: ClassDeleted, 220001: ClassForum}
 
 // ErrorClass returns the class of a refusal by its body, or "" if the status says all.
 func (s Service) ErrorClass(body []byte) string {
+	if s == Slack && string(body) == "channel_is_archived" {
+		return ClassArchived
+	}
 	var refusal struct{ Code int }
 	if s != Discord || json.Unmarshal(body, &refusal) != nil {
 		return ""

@@ -62,7 +62,8 @@ func (rc *reservedConn) forChat(r *delivery.Request) *delivery.Request {
 
 // chatBodyDecides reports whether the body of a chat service's response with this status can change the outcome.
 func (t *Target) chatBodyDecides(status int) bool {
-	return t.chat == chat.Discord && status/100 == 4 || t.chat == chat.Teams && status == http.StatusOK
+	return t.chat == chat.Discord && status/100 == 4 || t.chat == chat.Slack && status == http.StatusGone ||
+		t.chat == chat.Teams && status == http.StatusOK
 }
 
 // applyChatBody corrects an outcome by what a chat service says only in the body of its response.

@@ -58,3 +58,19 @@ func (s *Spec) RequestHeaders(r *delivery.Request) []Header {
 	})
 	return out
 }
+
+// SignedHeaders returns the headers that Sealane itself gives r at a time, with their signatures. The destination's own
+// headers and credentials are left out.
+func (s *Spec) SignedHeaders(
+	r *delivery.Request, secret func(SecretRef) (string, error), now time.Time,
+) ([]Header, error) {
+	t := &Target{a: &Adapter{opt: Options{Secret: secret}}, spec: *s, standard: s.signatureNamesOf(standardPrefix)}
+	if s.HeaderPrefix != "" {
+		t.prefixed = new(s.signatureNamesOf(s.HeaderPrefix))
+	}
+	keys := &secrets{previousUntil: s.PreviousUntil}
+	if err := cmp.Or(t.resolveSigners(keys, now), t.resolveHMAC(keys, now)); err != nil {
+		return nil, err
+	}
+	return t.fields(nil, r, keys, now)
+}

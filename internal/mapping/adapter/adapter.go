@@ -74,11 +74,13 @@ func RequestHeaders(d Definition, r *delivery.Request) []string {
 	return nil
 }
 
+// SecretResolver resolves a secret reference for a namespace. Its errors contain neither file paths nor secret values.
+type SecretResolver = func(namespace string, ref catalog.SecretRef) (string, error)
+
 // Node holds the configuration and services that a node provides to its adapters.
 type Node struct {
 	Config *config.Config
-	// Secret resolves a secret reference for a namespace. Its errors contain neither file paths nor secret values.
-	Secret func(namespace string, ref catalog.SecretRef) (string, error)
+	Secret SecretResolver
 	// MaxConns bounds the connections to all webhooks, and MaxBrokerConns all others; 0 leaves it to the adapters.
 	MaxConns, MaxBrokerConns int
 	// Egress has the rules by namespace and the bypasses of the proxy. It may be nil.

@@ -12,6 +12,7 @@ import (
 type NamespaceFilter struct {
 	prefix    string
 	selectors []string
+	search    string // in lower case
 }
 
 // NamespaceFilter checks the fields name_prefix and label of a listing.
@@ -29,17 +30,39 @@ func (c *Checker) NamespaceFilter(prefix string, selectors []string) NamespaceFi
 	return NamespaceFilter{prefix: prefix, selectors: selectors}
 }
 
+// Searching checks the field search of a listing, and adds it to the filter.
+func (f NamespaceFilter) Searching(c *Checker, text string) NamespaceFilter {
+	c.Key("search", text)
+	f.search = strings.ToLower(text)
+	return f
+}
+
+// selects checks all but the prefix, which bounds the scan instead.
+func (f NamespaceFilter) selects(n *catalog.Namespace) bool {
+	if !n.Labels.HasAll(f.selectors) {
+		return false
+	}
+	if f.search == "" {
+		return true
+	}
+	texts := []string{n.Name, n.Description}
+	for key, value := range n.Labels.Map() {
+		texts = append(texts, key+"="+value)
+	}
+	return slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(strings.ToLower(text), f.search) })
+}
+
 // List returns up to limit of the selected namespaces that follow a name, in order. inFile names the namespaces of the
 // file of principals, which need not be stored.
 func (f NamespaceFilter) List(r catalog.Reader, inFile []string, after string, limit int) ([]catalog.Namespace, error) {
 	after = max(after, BeforePrefix(f.prefix))
-	rows, err := catalog.Namespaces(r, f.selectors, after, limit)
+	rows, err := catalog.NamespacesWhere(r, f.selects, after, limit)
 	if err != nil {
 		return nil, err
 	}
 	for _, name := range inFile {
-		if name > after && len(f.selectors) == 0 {
-			rows = append(rows, catalog.Namespace{Name: name})
+		if n := (catalog.Namespace{Name: name}); name > after && f.selects(&n) {
+			rows = append(rows, n)
 		}
 	}
 	rows = slices.DeleteFunc(rows, func(n catalog.Namespace) bool { return !strings.HasPrefix(n.Name, f.prefix) })

@@ -34,7 +34,7 @@ var Classes = map[string]Words{
 	"DNS":              {"the host name could not be resolved", "", "check the host name in the destination"},
 	"DIAL_REFUSED":     {"{receiver} refused the connection", "", checkAddress},
 	"DIAL_UNREACHABLE": {"{receiver} could not be reached", "", checkAddress},
-	"DIAL_FAILED":      {"{receiver} could not be reached", "", checkAddress},
+	"DIAL_FAILED":      {"the connection to {receiver} failed", "", checkAddress},
 	"DIAL_TIMEOUT":     {"{receiver} did not accept the connection in time", "", checkAddress},
 	"PROXY":            {"the proxy made no connection", "", "check the proxy of the nodes"},
 	"HEALTH_CHECK":     {"{receiver}'s health check failed", "", checkLog},
@@ -75,7 +75,8 @@ var Classes = map[string]Words{
 	"RELEASED":                      {"a consumer released it", "", ""},
 	"LEASE_ENDED":                   {"its lease ended without an ack", "", ""},
 
-	"CHAT_THREAD_MISSING": {"the Discord channel is a forum", "add ?thread_id= and the ID of a post to the URL", ""},
+	"CHAT_CHANNEL_ARCHIVED": {"the Slack channel is archived", "unarchive it, or enter the URL of another channel", ""},
+	"CHAT_THREAD_MISSING":   {"the Discord channel is a forum", "add ?thread_id= and the ID of a post to the URL", ""},
 	"CHAT_WEBHOOK_DELETED": {
 		"the chat's webhook was deleted", "create a new one, and enter its URL",
 		"create a new one, set its URL, and run recover",
@@ -136,7 +137,7 @@ func Advice(class string) string {
 // reasons has the words for why a message has ended, and for why an attempt is not repeated.
 var reasons = map[string]string{
 	"PUBLISHED":            "the receiver accepted it",
-	"EVIDENCE":             "later evidence showed that it had arrived",
+	"EVIDENCE":             "an operator or later evidence said that it had arrived",
 	"PERMANENT_FAILURE":    "the receiver refused it for good",
 	"EXHAUSTED":            "its retry policy allowed no further attempt",
 	"UNCERTAINTY_GIVEN_UP": "it never got a definite answer",

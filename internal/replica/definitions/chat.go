@@ -13,6 +13,11 @@ func (c *Cache) ChatTemplate(eventType string) (template string, version uint64)
 	if err != nil {
 		return eventType, 0
 	}
+	return p.ChatTemplate(eventType)
+}
+
+// ChatTemplate is the chat.Catalog of one version.
+func (p *Platform) ChatTemplate(eventType string) (template string, version uint64) {
 	return p.templates[eventType], p.Version
 }
 

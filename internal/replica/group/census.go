@@ -115,7 +115,7 @@ func (c *Census) set(id record.LaneID, l *record.LaneRecord) {
 	open := func(t record.TargetRecord) bool {
 		return t.Circuit.Phase == lane.CircuitOpen || t.Circuit.TrialInFlight
 	}
-	if holds || l.Gate != lane.GateOpen || l.Failing() || slices.ContainsFunc(l.Targets, open) {
+	if holds || l.Gate != lane.GateOpen || l.Health.Since != 0 || slices.ContainsFunc(l.Targets, open) {
 		c.Active[id] = new(*l) // a copy, since l may point into a whole page of records
 	}
 }
@@ -213,7 +213,8 @@ func ShowsTrouble(l *record.LaneRecord) bool {
 	failing := func(t record.TargetRecord) bool {
 		return t.Circuit.Phase != lane.CircuitClosed || t.Circuit.ConsecutiveFailures > 0
 	}
-	return l.Gate != lane.GateOpen || l.Failing() || l.Counts.Uncertain > 0 || slices.ContainsFunc(l.Targets, failing)
+	return l.Gate != lane.GateOpen || l.Health.Since != 0 || l.Counts.Uncertain > 0 ||
+		slices.ContainsFunc(l.Targets, failing)
 }
 
 // Suspects returns the lanes that may be stopped, failing or blocked, largest backlog first. most limits their number.

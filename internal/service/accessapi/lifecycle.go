@@ -52,6 +52,8 @@ func (s *Service) GetNamespace(
 	out.DeletionGrace = durationpb.New(definitions.DeletionGrace(platform.Settings))
 	if !manages {
 		out = &sealanev1.Namespace{Name: name, Active: out.Active, Quota: out.Quota, ExternalId: out.ExternalId}
+	} else if err := s.others.DescribeDeletion(ctx, out); err != nil {
+		return nil, err
 	}
 	out.Stops = sendstatus.For(ctx, s.groups).Namespace(name)
 	out.Use, err = s.useOf(ctx, &n)

@@ -194,7 +194,7 @@ func (s *Service) ListNamespaces(
 	ctx context.Context, m *sealanev1.ListNamespacesRequest,
 ) (*sealanev1.ListNamespacesResponse, error) {
 	var c request.Checker
-	filter := c.NamespaceFilter(m.GetNamePrefix(), m.GetLabel())
+	filter := c.NamespaceFilter(m.GetNamePrefix(), m.GetLabel()).Searching(&c, m.GetSearch())
 	if c.Err() != nil {
 		return nil, c.Err()
 	}

@@ -36,6 +36,8 @@ type Dependencies struct {
 	Definitions *definitions.Cache
 	Meter       *usage.Meter
 	Intake      *quota.Intake
+	// DescribeDeletion adds to a namespace what its deletion would do.
+	DescribeDeletion func(context.Context, *sealanev1.Namespace) error
 	// ReusePause is the wait before a deleted namespace's name is reused: the constant ReusePause, or less in tests.
 	ReusePause time.Duration
 }

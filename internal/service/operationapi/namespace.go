@@ -179,18 +179,37 @@ func (s *Service) mayRestoreNamespace(ctx context.Context, name string) error {
 	return access.From(ctx).MayRevokeAll(s.groups.ControlState(), name)
 }
 
+// whyUndeletable says why a caller can never delete a namespace, or returns "".
+func whyUndeletable(caller *access.Caller, name string) string {
+	switch {
+	case name == catalog.DefaultNamespace:
+		return "is the default namespace, which cannot be deleted"
+	case name == caller.Home():
+		return "is the caller's own namespace"
+	case caller.InFile(name):
+		return "has callers in the file of principals; remove them there first"
+	}
+	return ""
+}
+
+// DescribeDeletion adds to a namespace what its deletion by the caller would do now.
+func (s *Service) DescribeDeletion(ctx context.Context, n *sealanev1.Namespace) error {
+	if whyUndeletable(access.From(ctx), n.Name) != "" || n.DeletionId != "" {
+		return nil
+	}
+	grace, err := s.graceOf(ctx, n.Name, false)
+	n.Deletable = true
+	n.DeletedAtOnce = grace == 0
+	return err
+}
+
 func (s *Service) mayDeleteNamespace(ctx context.Context, name string) error {
 	const field = "delete_namespace.namespace"
 	var c request.Checker
 	caller := access.From(ctx)
 	c.Object(field, name)
-	switch {
-	case name == catalog.DefaultNamespace:
-		c.Fail(field, "is the default namespace, which cannot be deleted")
-	case name == caller.Home():
-		c.Fail(field, "is the caller's own namespace")
-	case caller.InFile(name):
-		c.Fail(field, "has callers in the file of principals; remove them there first")
+	if why := whyUndeletable(caller, name); why != "" {
+		c.Fail(field, "%s", why)
 	}
 	if err := c.Err(); err != nil {
 		return err

@@ -12,8 +12,9 @@ import (
 // allowed maps each call that a portal token may make to its handler. The caller who created the link must also have
 // the role that access.OfCall requires for the call.
 var allowed = map[string]handler{
-	sealanev1.PortalService_GetPortal_FullMethodName: typed((*call).getPortal),
-	sealanev1.QueryService_GetCaller_FullMethodName:  typed((*call).getCaller),
+	sealanev1.PortalService_GetPortal_FullMethodName:     typed((*call).getPortal),
+	sealanev1.PortalService_SignTestEvent_FullMethodName: typed((*call).signTest),
+	sealanev1.QueryService_GetCaller_FullMethodName:      typed((*call).getCaller),
 
 	sealanev1.DestinationService_ListDestinations_FullMethodName:  typed((*call).listEndpoints),
 	sealanev1.DestinationService_GetDestination_FullMethodName:    typed((*call).getEndpoint),

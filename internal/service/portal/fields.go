@@ -46,9 +46,10 @@ var accepted = fieldsOf(map[protoreflect.Name]string{
 	"ListHistoriesRequest":            "destination since until total_only",
 	"ListMessagesRequest": "destination state accepted_after accepted_before event_id event_type " +
 		"attempted_after attempted_before attempt_failed idempotency_key pending newest_first page_size page_token",
-	"GetMessageRequest": "id include_payload include_request_headers",
-	"TraceEventRequest": "id_or_key destination",
-	"SubmitRequest":     "destination idempotency_key event_type",
+	"GetMessageRequest":    "id include_payload include_request_headers",
+	"TraceEventRequest":    "id_or_key destination",
+	"SubmitRequest":        "destination idempotency_key event_type",
+	"SignTestEventRequest": "destination event_type",
 
 	"CreateOperationRequest": "operation_id reason " + strings.Join(operationKinds, " "),
 	"PauseLane":              "destination",
@@ -98,7 +99,7 @@ var shown = fieldsOf(map[protoreflect.Name]string{
 
 	"Lane": "destination gate gate_actor blocked targets pending disabled failing_since send_status",
 	"DestinationSummary": "name totals waiting lane switched_off attribute_filter send_status certificate_subject " +
-		"certificate_expires_at previous_secret_expires_at",
+		"certificate_expires_at previous_secret_expires_at written_lifetime",
 	"SendStatus": "state stops new_events",
 	"Stop":       "cause since new_events action error_class error_subclass",
 
@@ -127,10 +128,11 @@ var shown = fieldsOf(map[protoreflect.Name]string{
 	"ReceiverKey": "name value",
 	"Generation": "number state reason destination_version origin created_at next_attempt_at ended_at attempts " +
 		"repinned_from_version repinned_at lane_error",
-	"Attempt":        "number admitted_at outcome request_headers destination_version",
-	"Outcome":        "side_effect evidence",
-	"Evidence":       "status error_class response_body duration details",
-	"SubmitResponse": "message_id generation deduplicated state",
+	"Attempt":               "number admitted_at outcome request_headers destination_version chat_text",
+	"Outcome":               "side_effect evidence",
+	"Evidence":              "status error_class response_body duration details",
+	"SubmitResponse":        "message_id generation deduplicated state",
+	"SignTestEventResponse": "method headers body",
 
 	"CreateOperationResponse": "operation",
 	"GetOperationResponse":    "operation",

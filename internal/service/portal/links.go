@@ -269,10 +269,7 @@ func (s *Service) Caller(authorization []string) (*access.Caller, bool, error) {
 // check verifies that a link is still valid, and returns the roles that it may use now and its namespace.
 func (s *Service) check(link *access.Link) (access.Roles, *catalog.Namespace, error) {
 	if time.Now().Unix() >= link.Expires {
-		if link.Page.RenewURL != "" {
-			return 0, nil, apierr.WithMetadata(apierr.ErrLinkExpired, "renew_url", link.Page.RenewURL)
-		}
-		return 0, nil, apierr.ErrLinkExpired
+		return 0, nil, s.expired(link)
 	}
 	roles, err := s.security.Callers.RolesOf(link)
 	if err != nil {
@@ -283,4 +280,19 @@ func (s *Service) check(link *access.Link) (access.Roles, *catalog.Namespace, er
 		err = access.ErrCredential
 	}
 	return roles, namespace, err
+}
+
+// expired returns the refusal of an expired link, with what its page needs to lead the customer on.
+func (s *Service) expired(link *access.Link) error {
+	facts := map[string]string{"renew_url": link.Page.RenewURL, "return_url": link.Page.ReturnURL}
+	if platform, err := s.definitions.Platform(); err == nil {
+		facts["provider"] = platform.Settings.GetPortal().GetName()
+	}
+	err := apierr.ErrLinkExpired
+	for name, value := range facts {
+		if value != "" {
+			err = apierr.WithMetadata(err, name, value)
+		}
+	}
+	return err
 }

@@ -1,61 +1,15 @@
 package portal
 
 import (
-	"cmp"
-	"encoding/json"
 	"maps"
 	"slices"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/base/apierr"
 	"github.com/sealane/sealane/internal/catalog"
-	"github.com/sealane/sealane/internal/delivery/chat"
 	"github.com/sealane/sealane/internal/mapping/request"
 	"github.com/sealane/sealane/internal/service/queryapi"
-	"github.com/sealane/sealane/shard/record"
 )
-
-// sendTest submits an ordinary message, so it is signed, retried and kept from private addresses like any other.
-func (c *call) sendTest(m *sealanev1.SubmitRequest) (*sealanev1.SubmitResponse, error) {
-	d, err := c.endpoint(m.GetDestination())
-	if err != nil {
-		return nil, err
-	}
-	eventType := cmp.Or(m.GetEventType(), chat.TestType)
-	payload, err := c.example(d.GetSubscribe().GetStream(), eventType)
-	if err != nil {
-		return nil, err
-	}
-	if err := c.take(tests); err != nil {
-		return nil, err
-	}
-	test := &sealanev1.SubmitRequest{
-		Destination: m.GetDestination(),
-		Payload:     []byte(payload),
-		ContentType: "application/json",
-		EventType:   eventType,
-		Attributes:  map[string]string{record.AttributeTest: "true"},
-	}
-	if key := m.GetIdempotencyKey(); key != "" {
-		test.IdempotencyKey = actorPrefix + key // it must not collide with the platform's idempotency keys
-	}
-	return c.inner.Delivery.Submit(c.ctx, test)
-}
-
-// example returns the payload of a test event. Only the platform chooses the payload, so that a customer cannot get
-// arbitrary text signed.
-func (c *call) example(stream, eventType string) (string, error) {
-	d, err := c.definitions.Definition(c.ctx, catalog.Streams, c.link.Namespace, stream)
-	if err != nil {
-		return "", err
-	}
-	known := d.EventType(eventType)
-	if known == nil && eventType != chat.TestType {
-		return "", apierr.Invalid("event_type", "is %q, which is not in the catalog", request.Clipped(eventType))
-	}
-	name, err := json.Marshal(eventType)
-	return cmp.Or(known.GetExample(), `{"type":`+string(name)+`,"data":{}}`), err
-}
 
 func (c *call) listMessages(m *sealanev1.ListMessagesRequest) (*sealanev1.ListMessagesResponse, error) {
 	endpoints, err := c.listed(m.GetDestination())

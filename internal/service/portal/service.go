@@ -20,6 +20,7 @@ import (
 	"github.com/sealane/sealane/internal/base/config"
 	"github.com/sealane/sealane/internal/base/secret"
 	"github.com/sealane/sealane/internal/catalog"
+	"github.com/sealane/sealane/internal/mapping/adapter"
 	"github.com/sealane/sealane/internal/replica/definitions"
 	"github.com/sealane/sealane/internal/replica/group"
 
@@ -39,6 +40,7 @@ type Inner struct {
 	Stream      sealanev1.StreamServiceServer
 	// Refused notifies the platform if err says that a quota was exceeded.
 	Refused func(namespace string, err error)
+	Secret  adapter.SecretResolver
 	// Ring returns the cluster keys for encryption. A cluster of one node generates a cluster key if it has none.
 	Ring func(ctx context.Context, what string) (*secret.Ring, error)
 }

@@ -3,10 +3,13 @@ package queryapi
 import (
 	"cmp"
 	"context"
+	"strconv"
 
 	"github.com/sealane/sealane/internal/catalog"
+	"github.com/sealane/sealane/internal/delivery"
 	"github.com/sealane/sealane/internal/delivery/chat"
 	"github.com/sealane/sealane/internal/mapping/convert"
+	"github.com/sealane/sealane/internal/replica/definitions"
 	"github.com/sealane/sealane/internal/replica/group"
 	"github.com/sealane/sealane/internal/replica/read"
 	"github.com/sealane/sealane/shard/query"
@@ -60,4 +63,48 @@ func (t *tracer) chatService(name string, version uint32) chat.Service {
 		return ""
 	}
 	return cmp.Or(chat.Named(d.GetHttp().GetFormat()), chat.At(d.GetHttp().GetUrl()))
+}
+
+// addChatTexts composes again the text that each attempt of a message has sent to a chat service, if any.
+func (s *Service) addChatTexts(v *read.View, namespace string, id record.MessageID, m *sealanev1.Message) error {
+	var withPayload *sealanev1.Message
+	texts := map[string]string{} // by the version of the platform's definition
+	for _, g := range m.Generations {
+		for _, a := range g.Attempts {
+			details := a.GetOutcome().GetEvidence().GetDetails()
+			if details[chat.SourceDetail] == "" || m.PayloadRemovedAt != nil {
+				continue
+			}
+			var err error
+			if withPayload == nil {
+				if withPayload, err = readMessage(v, namespace, id, true); err != nil {
+					return err
+				}
+			}
+			version := details[chat.VersionDetail]
+			if texts[version] == "" {
+				if texts[version], err = s.chatText(withPayload, version); err != nil {
+					return err
+				}
+			}
+			a.ChatText = texts[version]
+		}
+	}
+	return nil
+}
+
+// chatText returns "" if that version of the platform's definition is no longer kept.
+func (s *Service) chatText(m *sealanev1.Message, platformVersion string) (string, error) {
+	platform := &definitions.Platform{}
+	if version, err := strconv.ParseUint(platformVersion, 10, 64); err == nil {
+		stored, kept, err := catalog.GetPlatform(s.groups.ControlState(), version)
+		if err != nil || !kept {
+			return "", err
+		}
+		if platform, err = definitions.DecodePlatform(stored); err != nil {
+			return "", err
+		}
+	}
+	r := delivery.Request{MessageID: m.Id, Payload: m.Payload, Attributes: pairs(m.Attributes)}
+	return chat.Compose(&r, platform.ChatTemplate).Text, nil
 }

@@ -177,15 +177,15 @@ func (l *laneLister) keep(lane *sealanev1.Lane) bool {
 	return !l.req.GetTroubledOnly() || troubled(lane)
 }
 
-// troubled reports whether a lane needs attention of its own. A single failure does not, nor does a pause of its whole
-// namespace, nor being switched off.
+// troubled reports whether a lane needs attention of its own. A pause of its whole namespace does not, nor does being
+// switched off.
 func troubled(lane *sealanev1.Lane) bool {
 	if lane.DestinationDeleted && lane.Pending == 0 && lane.Held == 0 {
 		return false
 	}
 	fails := lane.Failing || lane.Hold == sealanev1.SendHold_FAILED ||
 		slices.ContainsFunc(lane.Targets, sendstatus.TargetFails)
-	return fails || lane.Gate != sealanev1.Gate_OPEN || sendstatus.Has(lane.SendStatus,
+	return fails || lane.Gate != sealanev1.Gate_OPEN || sendstatus.Has(lane.SendStatus, sealanev1.StopCause_FAILING,
 		sealanev1.StopCause_UNCERTAIN, sealanev1.StopCause_FULL, sealanev1.StopCause_BEHIND)
 }
 

@@ -150,6 +150,9 @@ func fillOverview(ctx context.Context, out *sealanev1.GetOverviewResponse, views
 			return err
 		}
 	}
+	if err := addReaders(ctx, out, views, limit); err != nil {
+		return err
+	}
 	out.OldBacklogs = old.Largest(mostOldBacklogs)
 	if len(views) > 0 && !slices.Contains(answered, false) {
 		out.Activity = activitySteps(histories, activity.StepAt(now), out.Totals.Pending)

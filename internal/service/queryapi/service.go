@@ -74,7 +74,7 @@ func (s *Service) GetMessage(
 		if err != nil || !m.GetIncludeRequestHeaders() {
 			return err
 		}
-		return addRequestHeaders(v, id, out.Message)
+		return cmp.Or(addRequestHeaders(v, id, out.Message), s.addChatTexts(v, auth.NamespaceOf(ctx), id, out.Message))
 	})
 	return out, err
 }

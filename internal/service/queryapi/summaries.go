@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"google.golang.org/protobuf/types/known/durationpb"
+
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/base/auth"
 	"github.com/sealane/sealane/internal/catalog"
@@ -105,6 +107,11 @@ func (s *Service) summarize(
 			if err != nil {
 				return nil, err
 			}
+			if slot == 0 {
+				if summary.WrittenLifetime, err = writtenLifetime(v, namespace, d.Name); err != nil {
+					return nil, err
+				}
+			}
 			if ok {
 				addTotals(summary.Totals, &l)
 				lanes = append(lanes, viewedLane{v, &l})
@@ -130,4 +137,12 @@ func (s *Service) summarize(
 		}
 	}
 	return out, err
+}
+
+func writtenLifetime(v *read.View, namespace, name string) (*durationpb.Duration, error) {
+	d, installed, err := record.NewestDestination(v.State, namespace, name)
+	if !installed || d.HasDefaultLifetime() {
+		return nil, err
+	}
+	return durationpb.New(d.Retry.Lifetime), err
 }

@@ -74,7 +74,7 @@ func (f Finder) Set(l *record.LaneRecord, switchedOff bool) []*sealanev1.Stop {
 func (f Finder) switchedOff(l *record.LaneRecord) *sealanev1.Stop {
 	control := f.groups.ControlState()
 	s := f.newStop(sealanev1.StopCause_SWITCHED_OFF, l.Destination, "The destination is switched off.")
-	s.NewEvents = f.withoutIntake(l)
+	s.NewEvents = f.withoutIntake(l, sealanev1.NewEvents_SKIPPED)
 	v, ok, _ := catalog.Newest(control, l.Namespace, l.Destination)
 	if f.customer && v.Spec.OffByPlatform {
 		s.Explanation = "The provider has switched the destination off."
@@ -93,11 +93,12 @@ func (f Finder) switchedOff(l *record.LaneRecord) *sealanev1.Stop {
 	return s
 }
 
-// withoutIntake says what becomes of new events for a lane that takes no messages.
-func (f Finder) withoutIntake(l *record.LaneRecord) sealanev1.NewEvents_Value {
+// withoutIntake says what becomes of new events for a lane that takes no messages: submits are refused, and an
+// endpoint's events fare as inStream says.
+func (f Finder) withoutIntake(l *record.LaneRecord, inStream sealanev1.NewEvents_Value) sealanev1.NewEvents_Value {
 	v, _, _ := catalog.Newest(f.groups.ControlState(), l.Namespace, l.Destination)
 	if v.Spec.Subscribe != nil {
-		return sealanev1.NewEvents_SKIPPED
+		return inStream
 	}
 	return sealanev1.NewEvents_REFUSED
 }
@@ -109,7 +110,8 @@ func (f Finder) gate(l *record.LaneRecord) *sealanev1.Stop {
 	s := f.newStop(sealanev1.StopCause_PAUSED, l.Destination, "Delivery is paused.")
 	if l.Gate == lane.GateClosed {
 		s = f.newStop(sealanev1.StopCause_CLOSED, l.Destination, "It is closed, and takes no more messages.")
-		s.NewEvents = f.withoutIntake(l)
+		// Unlike a switch, a close skips no event, so the next destination of its name can recover them.
+		s.NewEvents = f.withoutIntake(l, sealanev1.NewEvents_WAIT)
 	}
 	return by(catalog.Audit{Actor: l.GateActor, Reason: l.GateReason}, s)
 }

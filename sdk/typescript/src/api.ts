@@ -182,12 +182,12 @@ export class Api {
 
   /** Reads a namespace with its quota and use. Role platform or cluster; readers get the quota and use of their own. */
   getNamespace(name: string, fields: Record<string, never> = {}, options?: CallOptions): Promise<types.Namespace> {
-    return this.transport.call({ method: "GET", path: "/v1/namespaces/{name}", variables: [name], fields, shape: ["active", "created", "creation_id", "delete_at", "deletion_grace", "deletion_id", "description", "external_id", "in_file", "labels", "name", "paused", "quota", "reopened", "revoked", "stops", "suspended", "updated", "use"], idempotent: true }, options);
+    return this.transport.call({ method: "GET", path: "/v1/namespaces/{name}", variables: [name], fields, shape: ["active", "created", "creation_id", "deletable", "delete_at", "deleted_at_once", "deletion_grace", "deletion_id", "description", "external_id", "in_file", "labels", "name", "paused", "quota", "reopened", "revoked", "stops", "suspended", "updated", "use"], idempotent: true }, options);
   }
 
   /** Changes the description, labels or quota of a namespace. Role platform or cluster. */
   updateNamespace(name: string, definition: types.Patch<types.NamespaceChange>, fields: Record<string, never> = {}, options?: CallOptions): Promise<types.Namespace> {
-    return this.transport.call({ method: "PATCH", path: "/v1/namespaces/{name}", variables: [name], definition, fields, shape: ["active", "created", "creation_id", "delete_at", "deletion_grace", "deletion_id", "description", "external_id", "in_file", "labels", "name", "paused", "quota", "reopened", "revoked", "stops", "suspended", "updated", "use"], idempotent: true }, options);
+    return this.transport.call({ method: "PATCH", path: "/v1/namespaces/{name}", variables: [name], definition, fields, shape: ["active", "created", "creation_id", "deletable", "delete_at", "deleted_at_once", "deletion_grace", "deletion_id", "description", "external_id", "in_file", "labels", "name", "paused", "quota", "reopened", "revoked", "stops", "suspended", "updated", "use"], idempotent: true }, options);
   }
 
   /** Revokes every API key of a namespace and refuses new ones. Its data stays and its deliveries go on. Role platform or cluster. */
@@ -212,7 +212,7 @@ export class Api {
 
   /** Totals, troubled lanes and recent traffic of the namespace, or the troubled lanes of all namespaces. */
   getOverview(fields: types.GetOverviewQuery = {}, options?: CallOptions): Promise<types.GetOverviewResponse> {
-    return this.transport.call({ method: "GET", path: "/v1/overview", variables: [], fields, shape: ["activity", "most_dead_letters", "old_backlogs", "paused", "step", "stops", "totals", "troubled_lanes", "troubled_lanes_capped", "unreadable_shards"], idempotent: true }, options);
+    return this.transport.call({ method: "GET", path: "/v1/overview", variables: [], fields, shape: ["activity", "entries", "most_dead_letters", "old_backlogs", "paused", "step", "stops", "totals", "troubled_lanes", "troubled_lanes_capped", "troubled_readers", "unreadable_shards"], idempotent: true }, options);
   }
 
   /** Removes the platform's definition with all its versions. Endpoints and namespaces keep what it gave them. */
@@ -233,6 +233,11 @@ export class Api {
   /** What the caller's link gives access to. Only for the token of a link. */
   getPortal(fields: Record<string, never> = {}, options?: CallOptions): Promise<types.GetPortalResponse> {
     return this.transport.call({ method: "GET", path: "/v1/portal", variables: [], fields, shape: ["attributes", "event_types", "expires_at", "external_id", "https_only", "max_endpoints", "namespace", "opt_in", "portal", "previews", "renews", "return_url", "reveal_secrets", "rights", "streams", "theme"], idempotent: true }, options);
+  }
+
+  /** Returns the signed request of a test event without sending it, for a receiver that has no public address yet. Only for the token of a link that may send test events. */
+  signTestEvent(fields: types.SignTestEventRequest = {}, options?: CallOptions): Promise<types.SignTestEventResponse> {
+    return this.transport.call({ method: "POST", path: "/v1/portal:signTestEvent", variables: [], fields, shape: ["body", "headers", "method"], idempotent: true }, options);
   }
 
   /** Makes a short-lived link to the portal of the caller's namespace. Nothing is stored. Role reader, operator or admin; the link can do no more than the caller. */

@@ -302,6 +302,8 @@ export interface Attempt {
   admitted_at?: string;
   /** The position of its admission. */
   admitted_position: string;
+  /** With include_request_headers: the text that a chat service was sent. It is derived from the payload and the platform's definition of that time, and is empty once either is no longer kept. */
+  chat_text: string;
   /** Who holds or held the lease, if the attempt is one. */
   consumer: string;
   /** The newer destination version that supplied its credentials; 0 if they were those of the pinned version. */
@@ -1556,6 +1558,8 @@ export interface DestinationSummary {
   totals?: MessageTotals;
   /** What it will still be sent: totals.pending, and the events that wait for it in their streams. */
   waiting?: BacklogOutput;
+  /** Its retry.lifetime, if that was written. Unlike the default, it keeps running while sending is stopped. */
+  written_lifetime?: string;
 }
 
 /** The causes. - DISABLED_CAUSE_UNSPECIFIED: Not stated. - FAILING: It failed for circuit.disable_after with no delivery. - GONE: It answered nothing but 410 for circuit.disable_after_gone, or a chat service says that its webhook was deleted. */
@@ -2149,6 +2153,8 @@ export interface GetOverviewQuery {
 export interface GetOverviewResponse {
   /** Up to the last 15 minutes, oldest first; the last step is still filling. Replicas keep this in memory, so it is shorter after a restart, and empty if a shard's cannot be read. */
   activity: ActivityStep[];
+  /** The entries that the namespace's streams keep. */
+  entries: string;
   /** The five destinations or groups with the most dead letters that were not replayed. */
   most_dead_letters: DestinationCount[];
   /** The ten largest old backlogs: entries unread for over 7 days, and dead letters kept for over 31. */
@@ -2165,6 +2171,8 @@ export interface GetOverviewResponse {
   troubled_lanes: Lane[];
   /** There may be more: the list is full, or only the 500 most likely lanes were examined. */
   troubled_lanes_capped: boolean;
+  /** The event_store subscriptions that are behind, which have no lanes. At most max_troubled_lanes, by name. */
+  troubled_readers: TroubledReader[];
   /** Shards that could not be read. The numbers leave them out. */
   unreadable_shards: number[];
 }
@@ -3151,6 +3159,8 @@ export interface ListNamespacesQuery {
   page_size?: number;
   /** next_page_token of the previous page. Empty: the first page. */
   page_token?: string;
+  /** Only those whose name, description or `key=value` of a label contains this, up to 255 bytes. Case does not matter. */
+  search?: string;
 }
 
 /** A page of namespaces. */
@@ -3491,8 +3501,12 @@ export interface Namespace {
   created?: AuditRecord;
   /** Differs for each creation of the name. Empty where `created` is absent. */
   creation_id: string;
+  /** It is not `default`, the caller's own or one of the principals file, which cannot be deleted. Only GetNamespace sets it, like deletion_grace. */
+  deletable: boolean;
   /** The earliest time at which that grace ends. Time for which the cluster does not run is added. */
   delete_at?: string;
+  /** A deletion would now be final at once, because there is no grace or it is empty. Set like deletable. */
+  deleted_at_once: boolean;
   /** The platform's deletion_grace, or its default. Only GetNamespace sets it, for the roles platform and cluster. */
   deletion_grace?: string;
   /** The ID of the operation that is deleting it, if any. */
@@ -5320,6 +5334,24 @@ export interface Shard {
 /** The side effects. - SIDE_EFFECT_UNSPECIFIED: No outcome yet. - PUBLISHED: The receiver has it, with evidence. - NOT_PUBLISHED: The receiver does not have it, with evidence. - UNKNOWN: The receiver may or may not have it. This is neither a failure nor a success. - RECEIVER_ERROR: The receiver got the request and answered with a 5xx, 302 or 303, so it may have acted on it. The message is retried, cancelled and replayed as after NOT_PUBLISHED, but a further request makes it a possible duplicate. */
 export type SideEffect = "SIDE_EFFECT_UNSPECIFIED" | "PUBLISHED" | "NOT_PUBLISHED" | "UNKNOWN" | "RECEIVER_ERROR";
 
+/** Which test event to sign. */
+export interface SignTestEventRequest {
+  /** A webhook of the link. */
+  destination?: string;
+  /** A type of the catalog. Empty: `webhook.test`. */
+  event_type?: string;
+}
+
+/** The request of a test event. */
+export interface SignTestEventResponse {
+  /** The type's example. */
+  body: string;
+  /** Each `Name: value`, with the signatures as of now. The endpoint's own headers and credentials are left out. */
+  headers: string[];
+  /** Its HTTP method. */
+  method: string;
+}
+
 /** Takes a snapshot. */
 export interface Snapshot {
   /** The shard. Absent: all. */
@@ -6102,6 +6134,14 @@ export interface TransferLeadershipOutput {
   shard: number;
   /** The new leader. Empty: the most up-to-date replica. */
   to_node_id: string;
+}
+
+/** An event_store subscription that needs attention. */
+export interface TroubledReader {
+  /** Why. */
+  send_status?: SendStatusOutput;
+  /** Its name. */
+  subscription: string;
 }
 
 /** An attempt whose outcome is unknown: the receiver may or may not have the message. */

@@ -65,7 +65,7 @@ var outside = map[string]string{
 	"It only reads, and shows nothing that the driver does not read elsewhere.": `
 		CheckOutbox GetCaller GetPortal GetNamespace GetPlatform GetStream GetEntry GetLane GetDeadLetter GetOverview GetDiskUsage
 		FindEvent SearchNames ListStreams ListLanes ListProfiles ListOperations ListApiKeys ListUncertainAttempts
-		Preflight PreviewApply RevealSecret WaitPosition WatchMessage WatchOperation`,
+		Preflight PreviewApply RevealSecret SignTestEvent WaitPosition WatchMessage WatchOperation`,
 
 	"It decides who can sign in or join, or ends keys as RevokeKey does.": `
 		ListIssuers StartSignIn FinishSignIn RevokeSignIn CreateInvitation ListInvitations WithdrawInvitation

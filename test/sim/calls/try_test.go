@@ -25,7 +25,7 @@ func (r *run) try(d *draw) error {
 		by.node = pick(d, nodeIDs)
 	}
 	byCustomer := !d.minimal && slices.Contains(portalCalls, d.goal.call()) && d.random.IntN(8) == 0
-	if byCustomer || d.goal.method == "GetPortal" {
+	if byCustomer || d.goal.method == "GetPortal" || d.goal.method == "SignTestEvent" {
 		by.link = d.lookup("link")
 	}
 	x := r.call(by, d.goal.method, d.expand(d.request()))

@@ -129,7 +129,12 @@ type Namespace struct {
 	// The platform's deletion_grace, or its default. Only GetNamespace sets it, for the roles platform and cluster.
 	DeletionGrace *durationpb.Duration `protobuf:"bytes,18,opt,name=deletion_grace,json=deletionGrace,proto3" json:"deletion_grace,omitempty"`
 	// What stops all of its deliveries, including a pause of the cluster. Only GetNamespace sets it.
-	Stops         []*Stop `protobuf:"bytes,19,rep,name=stops,proto3" json:"stops,omitempty"`
+	Stops []*Stop `protobuf:"bytes,19,rep,name=stops,proto3" json:"stops,omitempty"`
+	// It is not `default`, the caller's own or one of the principals file, which cannot be deleted. Only GetNamespace sets
+	// it, like deletion_grace.
+	Deletable bool `protobuf:"varint,20,opt,name=deletable,proto3" json:"deletable,omitempty"`
+	// A deletion would now be final at once, because there is no grace or it is empty. Set like deletable.
+	DeletedAtOnce bool `protobuf:"varint,21,opt,name=deleted_at_once,json=deletedAtOnce,proto3" json:"deleted_at_once,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -295,6 +300,20 @@ func (x *Namespace) GetStops() []*Stop {
 		return x.Stops
 	}
 	return nil
+}
+
+func (x *Namespace) GetDeletable() bool {
+	if x != nil {
+		return x.Deletable
+	}
+	return false
+}
+
+func (x *Namespace) GetDeletedAtOnce() bool {
+	if x != nil {
+		return x.DeletedAtOnce
+	}
+	return false
 }
 
 // The limits of a namespace. An absent field is no limit, and 0 allows nothing. A quota refuses only new definitions,
@@ -792,7 +811,9 @@ type ListNamespacesRequest struct {
 	// Only those with all of these labels, each written `key=value`, or `key` for any value.
 	Label []string `protobuf:"bytes,3,rep,name=label,proto3" json:"label,omitempty"`
 	// Only names that begin with this, up to 255 bytes. Case matters.
-	NamePrefix    string `protobuf:"bytes,4,opt,name=name_prefix,json=namePrefix,proto3" json:"name_prefix,omitempty"`
+	NamePrefix string `protobuf:"bytes,4,opt,name=name_prefix,json=namePrefix,proto3" json:"name_prefix,omitempty"`
+	// Only those whose name, description or `key=value` of a label contains this, up to 255 bytes. Case does not matter.
+	Search        string `protobuf:"bytes,5,opt,name=search,proto3" json:"search,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -851,6 +872,13 @@ func (x *ListNamespacesRequest) GetLabel() []string {
 func (x *ListNamespacesRequest) GetNamePrefix() string {
 	if x != nil {
 		return x.NamePrefix
+	}
+	return ""
+}
+
+func (x *ListNamespacesRequest) GetSearch() string {
+	if x != nil {
+		return x.Search
 	}
 	return ""
 }
@@ -2247,7 +2275,7 @@ const file_sealane_v1_access_calls_proto_rawDesc = "" +
 	"\vAuditRecord\x12\x1a\n" +
 	"\x05actor\x18\x01 \x01(\tB\x04\x98\xa7&\bR\x05actor\x12*\n" +
 	"\x02at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x1c\n" +
-	"\x06reason\x18\x03 \x01(\tB\x04\x98\xa7&\tR\x06reason\"\x9d\a\n" +
+	"\x06reason\x18\x03 \x01(\tB\x04\x98\xa7&\tR\x06reason\"\xe3\a\n" +
 	"\tNamespace\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x04name\x12\x16\n" +
 	"\x06active\x18\x02 \x01(\bR\x06active\x12\x17\n" +
@@ -2271,7 +2299,9 @@ const file_sealane_v1_access_calls_proto_rawDesc = "" +
 	"\vexternal_id\x18\x11 \x01(\tB\x04\x98\xa7&\x01R\n" +
 	"externalId\x12@\n" +
 	"\x0edeletion_grace\x18\x12 \x01(\v2\x19.google.protobuf.DurationR\rdeletionGrace\x12&\n" +
-	"\x05stops\x18\x13 \x03(\v2\x10.sealane.v1.StopR\x05stops\x1a9\n" +
+	"\x05stops\x18\x13 \x03(\v2\x10.sealane.v1.StopR\x05stops\x12\x1c\n" +
+	"\tdeletable\x18\x14 \x01(\bR\tdeletable\x12&\n" +
+	"\x0fdeleted_at_once\x18\x15 \x01(\bR\rdeletedAtOnce\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe3\x02\n" +
@@ -2333,14 +2363,15 @@ const file_sealane_v1_access_calls_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"l\n" +
 	"\x17CreateNamespaceResponse\x123\n" +
 	"\tnamespace\x18\x01 \x01(\v2\x15.sealane.v1.NamespaceR\tnamespace\x12\x1c\n" +
-	"\tunchanged\x18\x02 \x01(\bR\tunchanged\"\x8a\x01\n" +
+	"\tunchanged\x18\x02 \x01(\bR\tunchanged\"\xa2\x01\n" +
 	"\x15ListNamespacesRequest\x12\x1b\n" +
 	"\tpage_size\x18\x01 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
 	"page_token\x18\x02 \x01(\tR\tpageToken\x12\x14\n" +
 	"\x05label\x18\x03 \x03(\tR\x05label\x12\x1f\n" +
 	"\vname_prefix\x18\x04 \x01(\tR\n" +
-	"namePrefix\"}\n" +
+	"namePrefix\x12\x16\n" +
+	"\x06search\x18\x05 \x01(\tR\x06search\"}\n" +
 	"\x16ListNamespacesResponse\x125\n" +
 	"\n" +
 	"namespaces\x18\x01 \x03(\v2\x15.sealane.v1.NamespaceR\n" +

@@ -1258,8 +1258,11 @@ type Attempt struct {
 	Extra NextAttemptReason_Value `protobuf:"varint,19,opt,name=extra,proto3,enum=sealane.v1.NextAttemptReason_Value" json:"extra,omitempty"`
 	// The destination version that it was sent under.
 	DestinationVersion uint32 `protobuf:"varint,20,opt,name=destination_version,json=destinationVersion,proto3" json:"destination_version,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// With include_request_headers: the text that a chat service was sent. It is derived from the payload and the
+	// platform's definition of that time, and is empty once either is no longer kept.
+	ChatText      string `protobuf:"bytes,21,opt,name=chat_text,json=chatText,proto3" json:"chat_text,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Attempt) Reset() {
@@ -1430,6 +1433,13 @@ func (x *Attempt) GetDestinationVersion() uint32 {
 		return x.DestinationVersion
 	}
 	return 0
+}
+
+func (x *Attempt) GetChatText() string {
+	if x != nil {
+		return x.ChatText
+	}
+	return ""
 }
 
 // A process and the leadership under which it acted.
@@ -2368,7 +2378,7 @@ const file_sealane_v1_message_proto_rawDesc = "" +
 	"errorClass\x12\x1c\n" +
 	"\x06detail\x18\x02 \x01(\tB\x04\x98\xa7&\n" +
 	"R\x06detail\x12+\n" +
-	"\x0eerror_subclass\x18\x03 \x01(\tB\x04\x98\xa7&\x01R\rerrorSubclass\"\xbe\a\n" +
+	"\x0eerror_subclass\x18\x03 \x01(\tB\x04\x98\xa7&\x01R\rerrorSubclass\"\xe1\a\n" +
 	"\aAttempt\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12;\n" +
 	"\vadmitted_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
@@ -2392,7 +2402,8 @@ const file_sealane_v1_message_proto_rawDesc = "" +
 	"\bconsumer\x18\x11 \x01(\tB\x04\x98\xa7&\x01R\bconsumer\x12-\n" +
 	"\x0frequest_headers\x18\x12 \x03(\tB\x04\x98\xa7&\x06R\x0erequestHeaders\x129\n" +
 	"\x05extra\x18\x13 \x01(\x0e2#.sealane.v1.NextAttemptReason.ValueR\x05extra\x12/\n" +
-	"\x13destination_version\x18\x14 \x01(\rR\x12destinationVersion\"Y\n" +
+	"\x13destination_version\x18\x14 \x01(\rR\x12destinationVersion\x12!\n" +
+	"\tchat_text\x18\x15 \x01(\tB\x04\x98\xa7&\x02R\bchatText\"Y\n" +
 	"\n" +
 	"OwnerEpoch\x12\x18\n" +
 	"\x04node\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x04node\x12\x1d\n" +

@@ -248,7 +248,11 @@ type GetOverviewResponse struct {
 	// The ten largest old backlogs: entries unread for over 7 days, and dead letters kept for over 31.
 	OldBacklogs []*OldBacklog `protobuf:"bytes,9,rep,name=old_backlogs,json=oldBacklogs,proto3" json:"old_backlogs,omitempty"`
 	// What stops the whole namespace, which does not make its lanes troubled.
-	Stops         []*Stop `protobuf:"bytes,10,rep,name=stops,proto3" json:"stops,omitempty"`
+	Stops []*Stop `protobuf:"bytes,10,rep,name=stops,proto3" json:"stops,omitempty"`
+	// The event_store subscriptions that are behind, which have no lanes. At most max_troubled_lanes, by name.
+	TroubledReaders []*TroubledReader `protobuf:"bytes,11,rep,name=troubled_readers,json=troubledReaders,proto3" json:"troubled_readers,omitempty"`
+	// The entries that the namespace's streams keep.
+	Entries       uint64 `protobuf:"varint,12,opt,name=entries,proto3" json:"entries,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -353,6 +357,75 @@ func (x *GetOverviewResponse) GetStops() []*Stop {
 	return nil
 }
 
+func (x *GetOverviewResponse) GetTroubledReaders() []*TroubledReader {
+	if x != nil {
+		return x.TroubledReaders
+	}
+	return nil
+}
+
+func (x *GetOverviewResponse) GetEntries() uint64 {
+	if x != nil {
+		return x.Entries
+	}
+	return 0
+}
+
+// An event_store subscription that needs attention.
+type TroubledReader struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Its name.
+	Subscription string `protobuf:"bytes,1,opt,name=subscription,proto3" json:"subscription,omitempty"`
+	// Why.
+	SendStatus    *SendStatus `protobuf:"bytes,2,opt,name=send_status,json=sendStatus,proto3" json:"send_status,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TroubledReader) Reset() {
+	*x = TroubledReader{}
+	mi := &file_sealane_v1_overview_calls_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TroubledReader) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TroubledReader) ProtoMessage() {}
+
+func (x *TroubledReader) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_v1_overview_calls_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TroubledReader.ProtoReflect.Descriptor instead.
+func (*TroubledReader) Descriptor() ([]byte, []int) {
+	return file_sealane_v1_overview_calls_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *TroubledReader) GetSubscription() string {
+	if x != nil {
+		return x.Subscription
+	}
+	return ""
+}
+
+func (x *TroubledReader) GetSendStatus() *SendStatus {
+	if x != nil {
+		return x.SendStatus
+	}
+	return nil
+}
+
 // Generations by state.
 type MessageTotals struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -374,7 +447,7 @@ type MessageTotals struct {
 
 func (x *MessageTotals) Reset() {
 	*x = MessageTotals{}
-	mi := &file_sealane_v1_overview_calls_proto_msgTypes[4]
+	mi := &file_sealane_v1_overview_calls_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -386,7 +459,7 @@ func (x *MessageTotals) String() string {
 func (*MessageTotals) ProtoMessage() {}
 
 func (x *MessageTotals) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_overview_calls_proto_msgTypes[4]
+	mi := &file_sealane_v1_overview_calls_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -399,7 +472,7 @@ func (x *MessageTotals) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MessageTotals.ProtoReflect.Descriptor instead.
 func (*MessageTotals) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_overview_calls_proto_rawDescGZIP(), []int{4}
+	return file_sealane_v1_overview_calls_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *MessageTotals) GetPending() uint64 {
@@ -457,7 +530,7 @@ type DestinationCount struct {
 
 func (x *DestinationCount) Reset() {
 	*x = DestinationCount{}
-	mi := &file_sealane_v1_overview_calls_proto_msgTypes[5]
+	mi := &file_sealane_v1_overview_calls_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -469,7 +542,7 @@ func (x *DestinationCount) String() string {
 func (*DestinationCount) ProtoMessage() {}
 
 func (x *DestinationCount) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_overview_calls_proto_msgTypes[5]
+	mi := &file_sealane_v1_overview_calls_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -482,7 +555,7 @@ func (x *DestinationCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestinationCount.ProtoReflect.Descriptor instead.
 func (*DestinationCount) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_overview_calls_proto_rawDescGZIP(), []int{5}
+	return file_sealane_v1_overview_calls_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *DestinationCount) GetDestination() string {
@@ -522,7 +595,7 @@ type ActivityStep struct {
 
 func (x *ActivityStep) Reset() {
 	*x = ActivityStep{}
-	mi := &file_sealane_v1_overview_calls_proto_msgTypes[6]
+	mi := &file_sealane_v1_overview_calls_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -534,7 +607,7 @@ func (x *ActivityStep) String() string {
 func (*ActivityStep) ProtoMessage() {}
 
 func (x *ActivityStep) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_overview_calls_proto_msgTypes[6]
+	mi := &file_sealane_v1_overview_calls_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -547,7 +620,7 @@ func (x *ActivityStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActivityStep.ProtoReflect.Descriptor instead.
 func (*ActivityStep) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_overview_calls_proto_rawDescGZIP(), []int{6}
+	return file_sealane_v1_overview_calls_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ActivityStep) GetStart() *timestamppb.Timestamp {
@@ -618,7 +691,7 @@ type ListDestinationSummariesRequest struct {
 
 func (x *ListDestinationSummariesRequest) Reset() {
 	*x = ListDestinationSummariesRequest{}
-	mi := &file_sealane_v1_overview_calls_proto_msgTypes[7]
+	mi := &file_sealane_v1_overview_calls_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -630,7 +703,7 @@ func (x *ListDestinationSummariesRequest) String() string {
 func (*ListDestinationSummariesRequest) ProtoMessage() {}
 
 func (x *ListDestinationSummariesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_overview_calls_proto_msgTypes[7]
+	mi := &file_sealane_v1_overview_calls_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -643,7 +716,7 @@ func (x *ListDestinationSummariesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDestinationSummariesRequest.ProtoReflect.Descriptor instead.
 func (*ListDestinationSummariesRequest) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_overview_calls_proto_rawDescGZIP(), []int{7}
+	return file_sealane_v1_overview_calls_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ListDestinationSummariesRequest) GetNamePrefix() string {
@@ -694,7 +767,7 @@ type ListDestinationSummariesResponse struct {
 
 func (x *ListDestinationSummariesResponse) Reset() {
 	*x = ListDestinationSummariesResponse{}
-	mi := &file_sealane_v1_overview_calls_proto_msgTypes[8]
+	mi := &file_sealane_v1_overview_calls_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -706,7 +779,7 @@ func (x *ListDestinationSummariesResponse) String() string {
 func (*ListDestinationSummariesResponse) ProtoMessage() {}
 
 func (x *ListDestinationSummariesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_overview_calls_proto_msgTypes[8]
+	mi := &file_sealane_v1_overview_calls_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -719,7 +792,7 @@ func (x *ListDestinationSummariesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDestinationSummariesResponse.ProtoReflect.Descriptor instead.
 func (*ListDestinationSummariesResponse) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_overview_calls_proto_rawDescGZIP(), []int{8}
+	return file_sealane_v1_overview_calls_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ListDestinationSummariesResponse) GetDestinations() []*DestinationSummary {
@@ -760,14 +833,16 @@ type DestinationSummary struct {
 	// Only for a portal link, during a rotation: when the previous signing secret stops signing.
 	PreviousSecretExpiresAt *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=previous_secret_expires_at,json=previousSecretExpiresAt,proto3" json:"previous_secret_expires_at,omitempty"`
 	// What it will still be sent: totals.pending, and the events that wait for it in their streams.
-	Waiting       *Backlog `protobuf:"bytes,11,opt,name=waiting,proto3" json:"waiting,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Waiting *Backlog `protobuf:"bytes,11,opt,name=waiting,proto3" json:"waiting,omitempty"`
+	// Its retry.lifetime, if that was written. Unlike the default, it keeps running while sending is stopped.
+	WrittenLifetime *durationpb.Duration `protobuf:"bytes,12,opt,name=written_lifetime,json=writtenLifetime,proto3" json:"written_lifetime,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *DestinationSummary) Reset() {
 	*x = DestinationSummary{}
-	mi := &file_sealane_v1_overview_calls_proto_msgTypes[9]
+	mi := &file_sealane_v1_overview_calls_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -779,7 +854,7 @@ func (x *DestinationSummary) String() string {
 func (*DestinationSummary) ProtoMessage() {}
 
 func (x *DestinationSummary) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_overview_calls_proto_msgTypes[9]
+	mi := &file_sealane_v1_overview_calls_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -792,7 +867,7 @@ func (x *DestinationSummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestinationSummary.ProtoReflect.Descriptor instead.
 func (*DestinationSummary) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_overview_calls_proto_rawDescGZIP(), []int{9}
+	return file_sealane_v1_overview_calls_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *DestinationSummary) GetName() string {
@@ -872,6 +947,13 @@ func (x *DestinationSummary) GetWaiting() *Backlog {
 	return nil
 }
 
+func (x *DestinationSummary) GetWrittenLifetime() *durationpb.Duration {
+	if x != nil {
+		return x.WrittenLifetime
+	}
+	return nil
+}
+
 // The names to look for.
 type SearchNamesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -883,7 +965,7 @@ type SearchNamesRequest struct {
 
 func (x *SearchNamesRequest) Reset() {
 	*x = SearchNamesRequest{}
-	mi := &file_sealane_v1_overview_calls_proto_msgTypes[10]
+	mi := &file_sealane_v1_overview_calls_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -895,7 +977,7 @@ func (x *SearchNamesRequest) String() string {
 func (*SearchNamesRequest) ProtoMessage() {}
 
 func (x *SearchNamesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_overview_calls_proto_msgTypes[10]
+	mi := &file_sealane_v1_overview_calls_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -908,7 +990,7 @@ func (x *SearchNamesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchNamesRequest.ProtoReflect.Descriptor instead.
 func (*SearchNamesRequest) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_overview_calls_proto_rawDescGZIP(), []int{10}
+	return file_sealane_v1_overview_calls_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *SearchNamesRequest) GetPrefix() string {
@@ -933,7 +1015,7 @@ type SearchNamesResponse struct {
 
 func (x *SearchNamesResponse) Reset() {
 	*x = SearchNamesResponse{}
-	mi := &file_sealane_v1_overview_calls_proto_msgTypes[11]
+	mi := &file_sealane_v1_overview_calls_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -945,7 +1027,7 @@ func (x *SearchNamesResponse) String() string {
 func (*SearchNamesResponse) ProtoMessage() {}
 
 func (x *SearchNamesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_overview_calls_proto_msgTypes[11]
+	mi := &file_sealane_v1_overview_calls_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -958,7 +1040,7 @@ func (x *SearchNamesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchNamesResponse.ProtoReflect.Descriptor instead.
 func (*SearchNamesResponse) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_overview_calls_proto_rawDescGZIP(), []int{11}
+	return file_sealane_v1_overview_calls_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *SearchNamesResponse) GetDestinations() []string {
@@ -1002,7 +1084,7 @@ const file_sealane_v1_overview_calls_proto_rawDesc = "" +
 	"\x05calls\x18\b \x03(\tB\x04\x98\xa7&\x01R\x05calls\"i\n" +
 	"\x12GetOverviewRequest\x12,\n" +
 	"\x12max_troubled_lanes\x18\x01 \x01(\x05R\x10maxTroubledLanes\x12%\n" +
-	"\x0eall_namespaces\x18\x02 \x01(\bR\rallNamespaces\"\x92\x04\n" +
+	"\x0eall_namespaces\x18\x02 \x01(\bR\rallNamespaces\"\xf3\x04\n" +
 	"\x13GetOverviewResponse\x121\n" +
 	"\x06totals\x18\x01 \x01(\v2\x19.sealane.v1.MessageTotalsR\x06totals\x127\n" +
 	"\x0etroubled_lanes\x18\x02 \x03(\v2\x10.sealane.v1.LaneR\rtroubledLanes\x122\n" +
@@ -1015,7 +1097,13 @@ const file_sealane_v1_overview_calls_proto_rawDesc = "" +
 	"R\x06paused\x129\n" +
 	"\fold_backlogs\x18\t \x03(\v2\x16.sealane.v1.OldBacklogR\voldBacklogs\x12&\n" +
 	"\x05stops\x18\n" +
-	" \x03(\v2\x10.sealane.v1.StopR\x05stops\"\xbf\x01\n" +
+	" \x03(\v2\x10.sealane.v1.StopR\x05stops\x12E\n" +
+	"\x10troubled_readers\x18\v \x03(\v2\x1a.sealane.v1.TroubledReaderR\x0ftroubledReaders\x12\x18\n" +
+	"\aentries\x18\f \x01(\x04R\aentries\"s\n" +
+	"\x0eTroubledReader\x12(\n" +
+	"\fsubscription\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\fsubscription\x127\n" +
+	"\vsend_status\x18\x02 \x01(\v2\x16.sealane.v1.SendStatusR\n" +
+	"sendStatus\"\xbf\x01\n" +
 	"\rMessageTotals\x12\x18\n" +
 	"\apending\x18\x01 \x01(\x04R\apending\x12\x1b\n" +
 	"\tin_flight\x18\x02 \x01(\x04R\binFlight\x12\x1c\n" +
@@ -1044,7 +1132,7 @@ const file_sealane_v1_overview_calls_proto_rawDesc = "" +
 	"\x05names\x18\x05 \x03(\tR\x05names\"\x94\x01\n" +
 	" ListDestinationSummariesResponse\x12B\n" +
 	"\fdestinations\x18\x01 \x03(\v2\x1e.sealane.v1.DestinationSummaryR\fdestinations\x12,\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\rnextPageToken\"\xd4\x04\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\rnextPageToken\"\x9a\x05\n" +
 	"\x12DestinationSummary\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x04name\x123\n" +
 	"\x12target_description\x18\x02 \x01(\tB\x04\x98\xa7&\x04R\x11targetDescription\x121\n" +
@@ -1058,7 +1146,8 @@ const file_sealane_v1_overview_calls_proto_rawDesc = "" +
 	"\x16certificate_expires_at\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\x14certificateExpiresAt\x12W\n" +
 	"\x1aprevious_secret_expires_at\x18\n" +
 	" \x01(\v2\x1a.google.protobuf.TimestampR\x17previousSecretExpiresAt\x12-\n" +
-	"\awaiting\x18\v \x01(\v2\x13.sealane.v1.BacklogR\awaiting\",\n" +
+	"\awaiting\x18\v \x01(\v2\x13.sealane.v1.BacklogR\awaiting\x12D\n" +
+	"\x10written_lifetime\x18\f \x01(\v2\x19.google.protobuf.DurationR\x0fwrittenLifetime\",\n" +
 	"\x12SearchNamesRequest\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\"\x8b\x01\n" +
 	"\x13SearchNamesResponse\x12(\n" +
@@ -1078,49 +1167,53 @@ func file_sealane_v1_overview_calls_proto_rawDescGZIP() []byte {
 	return file_sealane_v1_overview_calls_proto_rawDescData
 }
 
-var file_sealane_v1_overview_calls_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
+var file_sealane_v1_overview_calls_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
 var file_sealane_v1_overview_calls_proto_goTypes = []any{
 	(*GetCallerRequest)(nil),                 // 0: sealane.v1.GetCallerRequest
 	(*GetCallerResponse)(nil),                // 1: sealane.v1.GetCallerResponse
 	(*GetOverviewRequest)(nil),               // 2: sealane.v1.GetOverviewRequest
 	(*GetOverviewResponse)(nil),              // 3: sealane.v1.GetOverviewResponse
-	(*MessageTotals)(nil),                    // 4: sealane.v1.MessageTotals
-	(*DestinationCount)(nil),                 // 5: sealane.v1.DestinationCount
-	(*ActivityStep)(nil),                     // 6: sealane.v1.ActivityStep
-	(*ListDestinationSummariesRequest)(nil),  // 7: sealane.v1.ListDestinationSummariesRequest
-	(*ListDestinationSummariesResponse)(nil), // 8: sealane.v1.ListDestinationSummariesResponse
-	(*DestinationSummary)(nil),               // 9: sealane.v1.DestinationSummary
-	(*SearchNamesRequest)(nil),               // 10: sealane.v1.SearchNamesRequest
-	(*SearchNamesResponse)(nil),              // 11: sealane.v1.SearchNamesResponse
-	(*Lane)(nil),                             // 12: sealane.v1.Lane
-	(*durationpb.Duration)(nil),              // 13: google.protobuf.Duration
-	(*OldBacklog)(nil),                       // 14: sealane.v1.OldBacklog
-	(*Stop)(nil),                             // 15: sealane.v1.Stop
-	(*timestamppb.Timestamp)(nil),            // 16: google.protobuf.Timestamp
+	(*TroubledReader)(nil),                   // 4: sealane.v1.TroubledReader
+	(*MessageTotals)(nil),                    // 5: sealane.v1.MessageTotals
+	(*DestinationCount)(nil),                 // 6: sealane.v1.DestinationCount
+	(*ActivityStep)(nil),                     // 7: sealane.v1.ActivityStep
+	(*ListDestinationSummariesRequest)(nil),  // 8: sealane.v1.ListDestinationSummariesRequest
+	(*ListDestinationSummariesResponse)(nil), // 9: sealane.v1.ListDestinationSummariesResponse
+	(*DestinationSummary)(nil),               // 10: sealane.v1.DestinationSummary
+	(*SearchNamesRequest)(nil),               // 11: sealane.v1.SearchNamesRequest
+	(*SearchNamesResponse)(nil),              // 12: sealane.v1.SearchNamesResponse
+	(*Lane)(nil),                             // 13: sealane.v1.Lane
+	(*durationpb.Duration)(nil),              // 14: google.protobuf.Duration
+	(*OldBacklog)(nil),                       // 15: sealane.v1.OldBacklog
+	(*Stop)(nil),                             // 16: sealane.v1.Stop
 	(*SendStatus)(nil),                       // 17: sealane.v1.SendStatus
-	(*Backlog)(nil),                          // 18: sealane.v1.Backlog
+	(*timestamppb.Timestamp)(nil),            // 18: google.protobuf.Timestamp
+	(*Backlog)(nil),                          // 19: sealane.v1.Backlog
 }
 var file_sealane_v1_overview_calls_proto_depIdxs = []int32{
-	4,  // 0: sealane.v1.GetOverviewResponse.totals:type_name -> sealane.v1.MessageTotals
-	12, // 1: sealane.v1.GetOverviewResponse.troubled_lanes:type_name -> sealane.v1.Lane
-	5,  // 2: sealane.v1.GetOverviewResponse.most_dead_letters:type_name -> sealane.v1.DestinationCount
-	6,  // 3: sealane.v1.GetOverviewResponse.activity:type_name -> sealane.v1.ActivityStep
-	13, // 4: sealane.v1.GetOverviewResponse.step:type_name -> google.protobuf.Duration
-	14, // 5: sealane.v1.GetOverviewResponse.old_backlogs:type_name -> sealane.v1.OldBacklog
-	15, // 6: sealane.v1.GetOverviewResponse.stops:type_name -> sealane.v1.Stop
-	16, // 7: sealane.v1.ActivityStep.start:type_name -> google.protobuf.Timestamp
-	9,  // 8: sealane.v1.ListDestinationSummariesResponse.destinations:type_name -> sealane.v1.DestinationSummary
-	4,  // 9: sealane.v1.DestinationSummary.totals:type_name -> sealane.v1.MessageTotals
-	12, // 10: sealane.v1.DestinationSummary.lane:type_name -> sealane.v1.Lane
-	17, // 11: sealane.v1.DestinationSummary.send_status:type_name -> sealane.v1.SendStatus
-	16, // 12: sealane.v1.DestinationSummary.certificate_expires_at:type_name -> google.protobuf.Timestamp
-	16, // 13: sealane.v1.DestinationSummary.previous_secret_expires_at:type_name -> google.protobuf.Timestamp
-	18, // 14: sealane.v1.DestinationSummary.waiting:type_name -> sealane.v1.Backlog
-	15, // [15:15] is the sub-list for method output_type
-	15, // [15:15] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	5,  // 0: sealane.v1.GetOverviewResponse.totals:type_name -> sealane.v1.MessageTotals
+	13, // 1: sealane.v1.GetOverviewResponse.troubled_lanes:type_name -> sealane.v1.Lane
+	6,  // 2: sealane.v1.GetOverviewResponse.most_dead_letters:type_name -> sealane.v1.DestinationCount
+	7,  // 3: sealane.v1.GetOverviewResponse.activity:type_name -> sealane.v1.ActivityStep
+	14, // 4: sealane.v1.GetOverviewResponse.step:type_name -> google.protobuf.Duration
+	15, // 5: sealane.v1.GetOverviewResponse.old_backlogs:type_name -> sealane.v1.OldBacklog
+	16, // 6: sealane.v1.GetOverviewResponse.stops:type_name -> sealane.v1.Stop
+	4,  // 7: sealane.v1.GetOverviewResponse.troubled_readers:type_name -> sealane.v1.TroubledReader
+	17, // 8: sealane.v1.TroubledReader.send_status:type_name -> sealane.v1.SendStatus
+	18, // 9: sealane.v1.ActivityStep.start:type_name -> google.protobuf.Timestamp
+	10, // 10: sealane.v1.ListDestinationSummariesResponse.destinations:type_name -> sealane.v1.DestinationSummary
+	5,  // 11: sealane.v1.DestinationSummary.totals:type_name -> sealane.v1.MessageTotals
+	13, // 12: sealane.v1.DestinationSummary.lane:type_name -> sealane.v1.Lane
+	17, // 13: sealane.v1.DestinationSummary.send_status:type_name -> sealane.v1.SendStatus
+	18, // 14: sealane.v1.DestinationSummary.certificate_expires_at:type_name -> google.protobuf.Timestamp
+	18, // 15: sealane.v1.DestinationSummary.previous_secret_expires_at:type_name -> google.protobuf.Timestamp
+	19, // 16: sealane.v1.DestinationSummary.waiting:type_name -> sealane.v1.Backlog
+	14, // 17: sealane.v1.DestinationSummary.written_lifetime:type_name -> google.protobuf.Duration
+	18, // [18:18] is the sub-list for method output_type
+	18, // [18:18] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_overview_calls_proto_init() }
@@ -1138,7 +1231,7 @@ func file_sealane_v1_overview_calls_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sealane_v1_overview_calls_proto_rawDesc), len(file_sealane_v1_overview_calls_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   12,
+			NumMessages:   13,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -407,6 +407,125 @@ func (x *GetPortalResponse) GetOptIn() []string {
 	return nil
 }
 
+// Which test event to sign.
+type SignTestEventRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A webhook of the link.
+	Destination string `protobuf:"bytes,1,opt,name=destination,proto3" json:"destination,omitempty"`
+	// A type of the catalog. Empty: `webhook.test`.
+	EventType     string `protobuf:"bytes,2,opt,name=event_type,json=eventType,proto3" json:"event_type,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SignTestEventRequest) Reset() {
+	*x = SignTestEventRequest{}
+	mi := &file_sealane_v1_portal_calls_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SignTestEventRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SignTestEventRequest) ProtoMessage() {}
+
+func (x *SignTestEventRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_v1_portal_calls_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SignTestEventRequest.ProtoReflect.Descriptor instead.
+func (*SignTestEventRequest) Descriptor() ([]byte, []int) {
+	return file_sealane_v1_portal_calls_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *SignTestEventRequest) GetDestination() string {
+	if x != nil {
+		return x.Destination
+	}
+	return ""
+}
+
+func (x *SignTestEventRequest) GetEventType() string {
+	if x != nil {
+		return x.EventType
+	}
+	return ""
+}
+
+// The request of a test event.
+type SignTestEventResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Its HTTP method.
+	Method string `protobuf:"bytes,1,opt,name=method,proto3" json:"method,omitempty"`
+	// Each `Name: value`, with the signatures as of now. The endpoint's own headers and credentials are left out.
+	Headers []string `protobuf:"bytes,2,rep,name=headers,proto3" json:"headers,omitempty"`
+	// The type's example.
+	Body          string `protobuf:"bytes,3,opt,name=body,proto3" json:"body,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SignTestEventResponse) Reset() {
+	*x = SignTestEventResponse{}
+	mi := &file_sealane_v1_portal_calls_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SignTestEventResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SignTestEventResponse) ProtoMessage() {}
+
+func (x *SignTestEventResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_v1_portal_calls_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SignTestEventResponse.ProtoReflect.Descriptor instead.
+func (*SignTestEventResponse) Descriptor() ([]byte, []int) {
+	return file_sealane_v1_portal_calls_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *SignTestEventResponse) GetMethod() string {
+	if x != nil {
+		return x.Method
+	}
+	return ""
+}
+
+func (x *SignTestEventResponse) GetHeaders() []string {
+	if x != nil {
+		return x.Headers
+	}
+	return nil
+}
+
+func (x *SignTestEventResponse) GetBody() string {
+	if x != nil {
+		return x.Body
+	}
+	return ""
+}
+
 var File_sealane_v1_portal_calls_proto protoreflect.FileDescriptor
 
 const file_sealane_v1_portal_calls_proto_rawDesc = "" +
@@ -455,7 +574,15 @@ const file_sealane_v1_portal_calls_proto_rawDesc = "" +
 	"\x06opt_in\x18\x10 \x03(\tB\x04\x98\xa7&\x01R\x05optIn\x1a;\n" +
 	"\rPreviewsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"W\n" +
+	"\x14SignTestEventRequest\x12 \n" +
+	"\vdestination\x18\x01 \x01(\tR\vdestination\x12\x1d\n" +
+	"\n" +
+	"event_type\x18\x02 \x01(\tR\teventType\"o\n" +
+	"\x15SignTestEventResponse\x12\x1c\n" +
+	"\x06method\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x06method\x12\x1e\n" +
+	"\aheaders\x18\x02 \x03(\tB\x04\x98\xa7&\x01R\aheaders\x12\x18\n" +
+	"\x04body\x18\x03 \x01(\tB\x04\x98\xa7&\x01R\x04bodyB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
 
 var (
 	file_sealane_v1_portal_calls_proto_rawDescOnce sync.Once
@@ -469,29 +596,31 @@ func file_sealane_v1_portal_calls_proto_rawDescGZIP() []byte {
 	return file_sealane_v1_portal_calls_proto_rawDescData
 }
 
-var file_sealane_v1_portal_calls_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_sealane_v1_portal_calls_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_sealane_v1_portal_calls_proto_goTypes = []any{
 	(*CreatePortalLinkRequest)(nil),  // 0: sealane.v1.CreatePortalLinkRequest
 	(*CreatePortalLinkResponse)(nil), // 1: sealane.v1.CreatePortalLinkResponse
 	(*GetPortalRequest)(nil),         // 2: sealane.v1.GetPortalRequest
 	(*GetPortalResponse)(nil),        // 3: sealane.v1.GetPortalResponse
-	nil,                              // 4: sealane.v1.GetPortalResponse.PreviewsEntry
-	(*durationpb.Duration)(nil),      // 5: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),    // 6: google.protobuf.Timestamp
-	(*Stream)(nil),                   // 7: sealane.v1.Stream
-	(*CatalogEventType)(nil),         // 8: sealane.v1.CatalogEventType
-	(*PortalSettings)(nil),           // 9: sealane.v1.PortalSettings
-	(*CatalogAttribute)(nil),         // 10: sealane.v1.CatalogAttribute
+	(*SignTestEventRequest)(nil),     // 4: sealane.v1.SignTestEventRequest
+	(*SignTestEventResponse)(nil),    // 5: sealane.v1.SignTestEventResponse
+	nil,                              // 6: sealane.v1.GetPortalResponse.PreviewsEntry
+	(*durationpb.Duration)(nil),      // 7: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),    // 8: google.protobuf.Timestamp
+	(*Stream)(nil),                   // 9: sealane.v1.Stream
+	(*CatalogEventType)(nil),         // 10: sealane.v1.CatalogEventType
+	(*PortalSettings)(nil),           // 11: sealane.v1.PortalSettings
+	(*CatalogAttribute)(nil),         // 12: sealane.v1.CatalogAttribute
 }
 var file_sealane_v1_portal_calls_proto_depIdxs = []int32{
-	5,  // 0: sealane.v1.CreatePortalLinkRequest.ttl:type_name -> google.protobuf.Duration
-	6,  // 1: sealane.v1.CreatePortalLinkResponse.expires_at:type_name -> google.protobuf.Timestamp
-	6,  // 2: sealane.v1.GetPortalResponse.expires_at:type_name -> google.protobuf.Timestamp
-	7,  // 3: sealane.v1.GetPortalResponse.streams:type_name -> sealane.v1.Stream
-	8,  // 4: sealane.v1.GetPortalResponse.event_types:type_name -> sealane.v1.CatalogEventType
-	9,  // 5: sealane.v1.GetPortalResponse.portal:type_name -> sealane.v1.PortalSettings
-	10, // 6: sealane.v1.GetPortalResponse.attributes:type_name -> sealane.v1.CatalogAttribute
-	4,  // 7: sealane.v1.GetPortalResponse.previews:type_name -> sealane.v1.GetPortalResponse.PreviewsEntry
+	7,  // 0: sealane.v1.CreatePortalLinkRequest.ttl:type_name -> google.protobuf.Duration
+	8,  // 1: sealane.v1.CreatePortalLinkResponse.expires_at:type_name -> google.protobuf.Timestamp
+	8,  // 2: sealane.v1.GetPortalResponse.expires_at:type_name -> google.protobuf.Timestamp
+	9,  // 3: sealane.v1.GetPortalResponse.streams:type_name -> sealane.v1.Stream
+	10, // 4: sealane.v1.GetPortalResponse.event_types:type_name -> sealane.v1.CatalogEventType
+	11, // 5: sealane.v1.GetPortalResponse.portal:type_name -> sealane.v1.PortalSettings
+	12, // 6: sealane.v1.GetPortalResponse.attributes:type_name -> sealane.v1.CatalogAttribute
+	6,  // 7: sealane.v1.GetPortalResponse.previews:type_name -> sealane.v1.GetPortalResponse.PreviewsEntry
 	8,  // [8:8] is the sub-list for method output_type
 	8,  // [8:8] is the sub-list for method input_type
 	8,  // [8:8] is the sub-list for extension type_name
@@ -513,7 +642,7 @@ func file_sealane_v1_portal_calls_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sealane_v1_portal_calls_proto_rawDesc), len(file_sealane_v1_portal_calls_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   5,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -26,25 +26,30 @@ var File_sealane_v1_portal_service_proto protoreflect.FileDescriptor
 const file_sealane_v1_portal_service_proto_rawDesc = "" +
 	"\n" +
 	"\x1fsealane/v1/portal_service.proto\x12\n" +
-	"sealane.v1\x1a\x1cgoogle/api/annotations.proto\x1a\x1dsealane/v1/portal_calls.proto2\xee\x01\n" +
+	"sealane.v1\x1a\x1cgoogle/api/annotations.proto\x1a\x1dsealane/v1/portal_calls.proto2\xec\x02\n" +
 	"\rPortalService\x12|\n" +
 	"\x10CreatePortalLink\x12#.sealane.v1.CreatePortalLinkRequest\x1a$.sealane.v1.CreatePortalLinkResponse\"\x1d\x82\xd3\xe4\x93\x02\x14:\x01*\"\x0f/v1/portalLinks\x90\x02\x02\x12_\n" +
 	"\tGetPortal\x12\x1c.sealane.v1.GetPortalRequest\x1a\x1d.sealane.v1.GetPortalResponse\"\x15\x82\xd3\xe4\x93\x02\f\x12\n" +
-	"/v1/portal\x90\x02\x02B9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
+	"/v1/portal\x90\x02\x02\x12|\n" +
+	"\rSignTestEvent\x12 .sealane.v1.SignTestEventRequest\x1a!.sealane.v1.SignTestEventResponse\"&\x82\xd3\xe4\x93\x02\x1d:\x01*\"\x18/v1/portal:signTestEvent\x90\x02\x02B9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
 
 var file_sealane_v1_portal_service_proto_goTypes = []any{
 	(*CreatePortalLinkRequest)(nil),  // 0: sealane.v1.CreatePortalLinkRequest
 	(*GetPortalRequest)(nil),         // 1: sealane.v1.GetPortalRequest
-	(*CreatePortalLinkResponse)(nil), // 2: sealane.v1.CreatePortalLinkResponse
-	(*GetPortalResponse)(nil),        // 3: sealane.v1.GetPortalResponse
+	(*SignTestEventRequest)(nil),     // 2: sealane.v1.SignTestEventRequest
+	(*CreatePortalLinkResponse)(nil), // 3: sealane.v1.CreatePortalLinkResponse
+	(*GetPortalResponse)(nil),        // 4: sealane.v1.GetPortalResponse
+	(*SignTestEventResponse)(nil),    // 5: sealane.v1.SignTestEventResponse
 }
 var file_sealane_v1_portal_service_proto_depIdxs = []int32{
 	0, // 0: sealane.v1.PortalService.CreatePortalLink:input_type -> sealane.v1.CreatePortalLinkRequest
 	1, // 1: sealane.v1.PortalService.GetPortal:input_type -> sealane.v1.GetPortalRequest
-	2, // 2: sealane.v1.PortalService.CreatePortalLink:output_type -> sealane.v1.CreatePortalLinkResponse
-	3, // 3: sealane.v1.PortalService.GetPortal:output_type -> sealane.v1.GetPortalResponse
-	2, // [2:4] is the sub-list for method output_type
-	0, // [0:2] is the sub-list for method input_type
+	2, // 2: sealane.v1.PortalService.SignTestEvent:input_type -> sealane.v1.SignTestEventRequest
+	3, // 3: sealane.v1.PortalService.CreatePortalLink:output_type -> sealane.v1.CreatePortalLinkResponse
+	4, // 4: sealane.v1.PortalService.GetPortal:output_type -> sealane.v1.GetPortalResponse
+	5, // 5: sealane.v1.PortalService.SignTestEvent:output_type -> sealane.v1.SignTestEventResponse
+	3, // [3:6] is the sub-list for method output_type
+	0, // [0:3] is the sub-list for method input_type
 	0, // [0:0] is the sub-list for extension type_name
 	0, // [0:0] is the sub-list for extension extendee
 	0, // [0:0] is the sub-list for field type_name

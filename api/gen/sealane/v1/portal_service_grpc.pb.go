@@ -21,6 +21,7 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	PortalService_CreatePortalLink_FullMethodName = "/sealane.v1.PortalService/CreatePortalLink"
 	PortalService_GetPortal_FullMethodName        = "/sealane.v1.PortalService/GetPortal"
+	PortalService_SignTestEvent_FullMethodName    = "/sealane.v1.PortalService/SignTestEvent"
 )
 
 // PortalServiceClient is the client API for PortalService service.
@@ -34,6 +35,9 @@ type PortalServiceClient interface {
 	CreatePortalLink(ctx context.Context, in *CreatePortalLinkRequest, opts ...grpc.CallOption) (*CreatePortalLinkResponse, error)
 	// What the caller's link gives access to. Only for the token of a link.
 	GetPortal(ctx context.Context, in *GetPortalRequest, opts ...grpc.CallOption) (*GetPortalResponse, error)
+	// Returns the signed request of a test event without sending it, for a receiver that has no public address yet. Only
+	// for the token of a link that may send test events.
+	SignTestEvent(ctx context.Context, in *SignTestEventRequest, opts ...grpc.CallOption) (*SignTestEventResponse, error)
 }
 
 type portalServiceClient struct {
@@ -64,6 +68,16 @@ func (c *portalServiceClient) GetPortal(ctx context.Context, in *GetPortalReques
 	return out, nil
 }
 
+func (c *portalServiceClient) SignTestEvent(ctx context.Context, in *SignTestEventRequest, opts ...grpc.CallOption) (*SignTestEventResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SignTestEventResponse)
+	err := c.cc.Invoke(ctx, PortalService_SignTestEvent_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // PortalServiceServer is the server API for PortalService service.
 // All implementations must embed UnimplementedPortalServiceServer
 // for forward compatibility.
@@ -75,6 +89,9 @@ type PortalServiceServer interface {
 	CreatePortalLink(context.Context, *CreatePortalLinkRequest) (*CreatePortalLinkResponse, error)
 	// What the caller's link gives access to. Only for the token of a link.
 	GetPortal(context.Context, *GetPortalRequest) (*GetPortalResponse, error)
+	// Returns the signed request of a test event without sending it, for a receiver that has no public address yet. Only
+	// for the token of a link that may send test events.
+	SignTestEvent(context.Context, *SignTestEventRequest) (*SignTestEventResponse, error)
 	mustEmbedUnimplementedPortalServiceServer()
 }
 
@@ -90,6 +107,9 @@ func (UnimplementedPortalServiceServer) CreatePortalLink(context.Context, *Creat
 }
 func (UnimplementedPortalServiceServer) GetPortal(context.Context, *GetPortalRequest) (*GetPortalResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetPortal not implemented")
+}
+func (UnimplementedPortalServiceServer) SignTestEvent(context.Context, *SignTestEventRequest) (*SignTestEventResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SignTestEvent not implemented")
 }
 func (UnimplementedPortalServiceServer) mustEmbedUnimplementedPortalServiceServer() {}
 func (UnimplementedPortalServiceServer) testEmbeddedByValue()                       {}
@@ -148,6 +168,24 @@ func _PortalService_GetPortal_Handler(srv interface{}, ctx context.Context, dec 
 	return interceptor(ctx, in, info, handler)
 }
 
+func _PortalService_SignTestEvent_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SignTestEventRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PortalServiceServer).SignTestEvent(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: PortalService_SignTestEvent_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PortalServiceServer).SignTestEvent(ctx, req.(*SignTestEventRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // PortalService_ServiceDesc is the grpc.ServiceDesc for PortalService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -162,6 +200,10 @@ var PortalService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "GetPortal",
 			Handler:    _PortalService_GetPortal_Handler,
+		},
+		{
+			MethodName: "SignTestEvent",
+			Handler:    _PortalService_SignTestEvent_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -94,6 +94,7 @@ func namespaceRevoke(a *cli.App) *cobra.Command {
 
 func namespaceList(a *cli.App) *cobra.Command {
 	var labels []string
+	var search string
 	page := func(
 		ctx context.Context, c *client.Client, size int32, token string,
 	) ([]*sealanev1.Namespace, string, error) {
@@ -101,6 +102,7 @@ func namespaceList(a *cli.App) *cobra.Command {
 			PageSize:  size,
 			PageToken: token,
 			Label:     labels,
+			Search:    search,
 		})
 		return resp.GetNamespaces(), resp.GetNextPageToken(), err
 	}
@@ -112,5 +114,6 @@ func namespaceList(a *cli.App) *cobra.Command {
 	})
 	c := cli.List[*sealanev1.Namespace]{Name: "namespaces", Page: page, Table: table}.Command(a, "List namespaces")
 	c.Flags().StringArrayVar(&labels, "label", nil, "only those with this label, as KEY=VALUE or KEY; may be repeated")
+	c.Flags().StringVar(&search, "search", "", "only those with this text in their name, their description or a label")
 	return c
 }

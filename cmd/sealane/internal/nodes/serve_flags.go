@@ -75,7 +75,7 @@ func nodeFlags(f *pflag.FlagSet, cfg *server.Config) {
 	f.StringVar(&cfg.HTTPAddr, "http-addr", cfg.HTTPAddr,
 		"listen address for REST, metrics and health checks; port 0 picks a free port")
 	f.Uint32Var(&cfg.Shards, "shards", cfg.Shards,
-		"number of shards of a new cluster, 1 to 64; \"cluster add-shards\" adds more later; 0: the default")
+		"number of shards of a new cluster, 1 to 64; \"cluster add-shards\" adds more later; 0: 16")
 	f.Uint32Var(&cfg.Replicas, "replicas", cfg.Replicas,
 		"replicas of each shard of a new cluster, 3 or 5; \"cluster set-replicas\" changes that later; 0: 3")
 	cli.SizeVar(f, &cfg.MaxPayloadBytes, "max-payload-bytes", cfg.MaxPayloadBytes, "largest payload, 1 to 16777216")

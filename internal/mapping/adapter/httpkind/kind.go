@@ -81,12 +81,9 @@ func (d *definition) ReceiverKey(r *delivery.Request) *sealanev1.ReceiverKey {
 	return &sealanev1.ReceiverKey{Name: "webhook-id", Value: spec.WebhookID(r)}
 }
 
-func (d *definition) RequestHeaders(r *delivery.Request) (lines []string) {
+func (d *definition) RequestHeaders(r *delivery.Request) []string {
 	spec := d.spec("")
-	for _, h := range spec.RequestHeaders(r) {
-		lines = append(lines, h.Name+": "+h.Value)
-	}
-	return lines
+	return linesOf(spec.RequestHeaders(r))
 }
 
 func (d *definition) Forwards(header string) bool {

@@ -1,6 +1,10 @@
 package httpkind
 
 import (
+	"cmp"
+	"net/http"
+	"time"
+
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/delivery"
 	"github.com/sealane/sealane/internal/mapping/adapter"
@@ -20,10 +24,34 @@ func NewAdapter(n adapter.Node) *webhook.Adapter {
 		Log:           n.Log,
 		Catalog:       n.Catalog,
 		Network:       n.Config.Seams.Webhooks,
-		Secret: func(r webhook.SecretRef) (string, error) {
-			return n.Secret(r.Namespace, catalog.SecretRef{Env: r.Env, File: r.File, Encrypted: r.Encrypted})
-		},
+		Secret:        resolver(n.Secret),
 	})
+}
+
+func resolver(secret adapter.SecretResolver) func(webhook.SecretRef) (string, error) {
+	return func(r webhook.SecretRef) (string, error) {
+		return secret(r.Namespace, catalog.SecretRef{Env: r.Env, File: r.File, Encrypted: r.Encrypted})
+	}
+}
+
+// Sign returns the method and the signed headers of a request to a stored webhook, without sending it.
+func Sign(
+	stored []byte, namespace string, r *delivery.Request, secret adapter.SecretResolver,
+) (method string, headers []string, err error) {
+	d, err := decode(stored)
+	if err != nil {
+		return "", nil, err
+	}
+	spec := d.spec(namespace)
+	signed, err := spec.SignedHeaders(r, resolver(secret), time.Now())
+	return cmp.Or(spec.Method, http.MethodPost), linesOf(signed), err
+}
+
+func linesOf(headers []webhook.Header) (lines []string) {
+	for _, h := range headers {
+		lines = append(lines, h.Name+": "+h.Value)
+	}
+	return lines
 }
 
 // Opener returns the function that opens webhooks.

@@ -300,6 +300,8 @@ class Attempt(TypedDict):
     """When it was admitted."""
     admitted_position: str
     """The position of its admission."""
+    chat_text: str
+    """With include_request_headers: the text that a chat service was sent. It is derived from the payload and the platform's definition of that time, and is empty once either is no longer kept."""
     consumer: str
     """Who holds or held the lease, if the attempt is one."""
     credentials_version: int
@@ -1532,6 +1534,8 @@ class DestinationSummary(TypedDict):
     """Sums over its lanes."""
     waiting: NotRequired[BacklogOutput]
     """What it will still be sent: totals.pending, and the events that wait for it in their streams."""
+    written_lifetime: NotRequired[str]
+    """Its retry.lifetime, if that was written. Unlike the default, it keeps running while sending is stopped."""
 
 
 type DisabledCause = Literal["DISABLED_CAUSE_UNSPECIFIED", "FAILING", "GONE"]
@@ -2122,6 +2126,8 @@ class GetOverviewResponse(TypedDict):
     """The state of a namespace in the whole cluster. Consumer groups are included; exports are only in troubled_lanes."""
     activity: list[ActivityStep]
     """Up to the last 15 minutes, oldest first; the last step is still filling. Replicas keep this in memory, so it is shorter after a restart, and empty if a shard's cannot be read."""
+    entries: str
+    """The entries that the namespace's streams keep."""
     most_dead_letters: list[DestinationCount]
     """The five destinations or groups with the most dead letters that were not replayed."""
     old_backlogs: list[OldBacklog]
@@ -2138,6 +2144,8 @@ class GetOverviewResponse(TypedDict):
     """Lanes that ListLanes calls troubled: first those that are stopped or failing, by backlog."""
     troubled_lanes_capped: bool
     """There may be more: the list is full, or only the 500 most likely lanes were examined."""
+    troubled_readers: list[TroubledReader]
+    """The event_store subscriptions that are behind, which have no lanes. At most max_troubled_lanes, by name."""
     unreadable_shards: list[int]
     """Shards that could not be read. The numbers leave them out."""
 
@@ -3124,6 +3132,8 @@ class ListNamespacesQuery(TypedDict):
     """Most rows of a page, 1 to 1,000. 0 means 100."""
     page_token: NotRequired[str]
     """next_page_token of the previous page. Empty: the first page."""
+    search: NotRequired[str]
+    """Only those whose name, description or `key=value` of a label contains this, up to 255 bytes. Case does not matter."""
 
 
 class ListNamespacesResponse(TypedDict):
@@ -3464,8 +3474,12 @@ class Namespace(TypedDict):
     """Absent for `default`, and for a namespace that only the file names."""
     creation_id: str
     """Differs for each creation of the name. Empty where `created` is absent."""
+    deletable: bool
+    """It is not `default`, the caller's own or one of the principals file, which cannot be deleted. Only GetNamespace sets it, like deletion_grace."""
     delete_at: NotRequired[str]
     """The earliest time at which that grace ends. Time for which the cluster does not run is added."""
+    deleted_at_once: bool
+    """A deletion would now be final at once, because there is no grace or it is empty. Set like deletable."""
     deletion_grace: NotRequired[str]
     """The platform's deletion_grace, or its default. Only GetNamespace sets it, for the roles platform and cluster."""
     deletion_id: str
@@ -5297,6 +5311,24 @@ class Shard(TypedDict):
 type SideEffect = Literal["SIDE_EFFECT_UNSPECIFIED", "PUBLISHED", "NOT_PUBLISHED", "UNKNOWN", "RECEIVER_ERROR"]
 
 
+class SignTestEventRequest(TypedDict):
+    """Which test event to sign."""
+    destination: NotRequired[str]
+    """A webhook of the link."""
+    event_type: NotRequired[str]
+    """A type of the catalog. Empty: `webhook.test`."""
+
+
+class SignTestEventResponse(TypedDict):
+    """The request of a test event."""
+    body: str
+    """The type's example."""
+    headers: list[str]
+    """Each `Name: value`, with the signatures as of now. The endpoint's own headers and credentials are left out."""
+    method: str
+    """Its HTTP method."""
+
+
 class Snapshot(TypedDict):
     """Takes a snapshot."""
     shard: NotRequired[int]
@@ -6077,6 +6109,14 @@ class TransferLeadershipOutput(TypedDict):
     """The shard."""
     to_node_id: str
     """The new leader. Empty: the most up-to-date replica."""
+
+
+class TroubledReader(TypedDict):
+    """An event_store subscription that needs attention."""
+    send_status: NotRequired[SendStatusOutput]
+    """Why."""
+    subscription: str
+    """Its name."""
 
 
 class UncertainAttempt(TypedDict):
