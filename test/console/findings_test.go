@@ -31,6 +31,13 @@ func TestFindingsOfAStoppedNode(t *testing.T) {
 
 	cluster.Start("n3")
 	u.sees("Healthy", "No messages yet")
+
+	u.open("cluster")
+	u.sees("Healthy", "Recovery point")
+	other := cluster.Node("n2").HTTPAddr()
+	cluster.Stop("n1")
+	u.sees("Unknown", "The other nodes are at", other)
+	u.lacks("Healthy")
 }
 
 // The pages show what the node reports, and judge nothing themselves: node n1 is unreachable in every response.

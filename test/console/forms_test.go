@@ -382,13 +382,10 @@ func (e editor) checkRefusals(t *testing.T) {
 // checkLostResponse goes on with the form that checkRefusals has left.
 func (e editor) checkLostResponse(t *testing.T) {
 	e.fill("URL", e.receiver.URL)
-	e.step("loseNextResponse", "PUT")
-	e.click("Create")
+	e.step("clickInVain", "Create", "lost")
 	e.sees("The server did not answer")
 	e.click("Create")
-	e.sees("its secret did not arrive")
-	e.click("Rotate")
-	e.sees("The secret was rotated")
+	e.sees("shown only once")
 	verifier := must(webhooks.NewWebhook(evaluate[string](e.tab, `document.querySelector("dialog code").innerText`)))
 	e.await("DELIVERED", e.submit("Rich", "", "payload"))
 	if got := e.record.Last(); verifier.Verify(got.Body, got.Header) != nil {

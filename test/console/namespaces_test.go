@@ -34,7 +34,7 @@ func TestSwitchNamespace(t *testing.T) {
 	u.click("cus_N1")
 	u.until(`location.search === "?namespace=cus_N1" && user.sees("cus_N9-key", "only in the namespace cus_N1")`)
 
-	const search = "Name begins with, or label=value"
+	const search = "Name, description or label"
 	matches := func(count int) {
 		u.until(fmt.Sprintf(`document.querySelectorAll("dialog tbody tr").length === %d`, count))
 	}
@@ -43,6 +43,10 @@ func TestSwitchNamespace(t *testing.T) {
 	u.checkLayout("namespace-switch")
 	u.fill(search, "cus_N1")
 	matches(3)
+	u.fill(search, "tomer 11")
+	matches(1)
+	u.fill(search, "SEAT")
+	matches(8)
 	u.fill(search, "seat=7")
 	matches(1)
 	u.click("cus_N7")

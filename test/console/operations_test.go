@@ -179,8 +179,7 @@ func TestRepeatedClicksMakeOneOperation(t *testing.T) {
 
 	u.click("Resume")
 	u.fill("Reason", "lost response")
-	u.step("loseNextResponse", "POST")
-	u.click("Resume")
+	u.step("clickInVain", "Resume", "lost")
 	u.sees("The server did not answer")
 	u.confirm("Resume", "lost response")
 	n.await("DELIVERED", waiting)

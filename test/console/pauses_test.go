@@ -22,7 +22,7 @@ func TestPauseAndRestoreACustomer(t *testing.T) {
 	u.until(`user.control("Pause") && !user.sees("has paused")`)
 
 	u.click("Delete")
-	u.sees("it can be restored for 7 days")
+	u.sees("It can be restored for 7 days")
 	u.fill("Reason", "left")
 	u.click("Delete")
 	u.until(`user.refresh() && user.sees("Deleted, can be restored", "by admin: left")`)
@@ -36,7 +36,7 @@ func TestPauseAndRestoreACustomer(t *testing.T) {
 	u.click("Skip the grace period")
 	u.fill("Reason", "a legal request")
 	u.click("Delete for good")
-	u.until(`user.refresh() && user.sees("default") && !user.sees("acme")`)
+	u.until(`user.refresh() && user.sees("“acme” was deleted for good") && user.control("default") && !user.control("acme")`)
 }
 
 func TestPauseTheCluster(t *testing.T) {

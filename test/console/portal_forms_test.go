@@ -67,8 +67,7 @@ func (c *portalCustomer) keepsTheSecret() {
 	}
 	c.click("Add endpoint")
 	c.fill("URL", c.n.receiver.URL+"/first")
-	c.step("loseNextResponse", "PUT")
-	c.click("Add")
+	c.step("clickInVain", "Add", "lost")
 	c.sees("The server did not answer")
 	c.fill("Description", "Typed between the tries")
 	verifies("Add")
@@ -76,8 +75,7 @@ func (c *portalCustomer) keepsTheSecret() {
 	c.lacks("Old secret signs until")
 
 	c.click("Rotate secret")
-	c.step("loseNextResponse", "POST")
-	c.click("Rotate")
+	c.step("clickInVain", "Rotate", "lost")
 	verifies("Rotate")
 	c.sees("Old secret signs until")
 }

@@ -102,6 +102,21 @@ func TestRenewalThatTheNodeCannotVerify(t *testing.T) {
 	c.expectVisits(1)
 }
 
+func TestAKeySignsInWhileTheProviderIsDown(t *testing.T) {
+	c := startStaff(t, oidcProvider())
+	u := c.visit("streams")
+	c.continueIn(u)
+	u.sees("Sign out")
+	u.step("tamper", "finish", "503", `{"code": 14, "message": "The identity provider does not answer"}`)
+	u.until(`sessionStorage.ahead = 24 * 3600 * 1000`) // the token has expired
+	u.run(chromedp.Reload())
+	u.sees("The identity provider does not answer", "Try again", "Sign out")
+	u.checkLayout("provider-down")
+	u.fill("API key", c.keys["admin"].Text)
+	u.click("Sign in")
+	u.sees("Namespace default")
+}
+
 func TestExpiredTokenLosesNoWork(t *testing.T) {
 	testscale.Nightly(t)
 	c := startStaff(t, oidcProvider("no-refresh", "admin"))

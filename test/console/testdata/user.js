@@ -100,15 +100,12 @@ window.user = {
     return JSON.parse(request.responseText).name === name;
   },
 
-  loseNextResponse(method) {
-    const real = fetch;
-    window.fetch = async (url, options) => {
-      const response = await real(url, options);
-      if (options.method !== method) return response;
-      window.fetch = real;
-      throw new TypeError("connection lost");
-    };
-    return true;
+  // Presses a button, whose first write is "refused", is "cut" off before it is sent, or has its response "lost".
+  clickInVain(name, mishap) {
+    this.mishap = mishap;
+    if (this.click(name)) return true;
+    this.mishap = undefined;
+    return false;
   },
 
   // From now on, also after a reload, requests whose URL contains a text get this status and these fields. With the
@@ -144,6 +141,11 @@ window.fetch = async (url, options) => {
   user.asked.add(String(url));
   user.waiting++;
   try {
+    const mishap = options.method !== "GET" && user.mishap;
+    if (mishap) user.mishap = undefined;
+    if (mishap === "refused") return Response.json({ code: 9, message: "It was refused" }, { status: 400 });
+    if (mishap === "lost") await realFetch(url, options);
+    if (mishap) throw new TypeError("connection lost");
     if (!text || !String(url).includes(text)) return await realFetch(url, options);
     const real = status === 200 && (await (await realFetch(url, options)).json());
     return Response.json({ ...real, ...fields }, { status });

@@ -8,26 +8,32 @@ import { closeDialog } from "../ui/Dialog";
 import { FormDialog, type IdFor } from "../ui/Form";
 import { ReasonField } from "./OperationDialog";
 
-export function DeleteNamespaceDialog({ customer: { name, suspended, deletion_grace } }: { customer: Namespace }) {
+export function DeleteNamespaceDialog({ customer }: { customer: Namespace }) {
+  const { name, suspended, deletion_grace, deleted_at_once } = customer;
   const [reason, setReason] = useState("");
-  const [atOnce, setAtOnce] = useState(false);
-  const hasGrace = !suspended && Number.parseFloat(deletion_grace) > 0;
-  const now = atOnce || !hasGrace;
+  const [skipGrace, setSkipGrace] = useState(false);
+  // An empty namespace is not deleted with `now`, so that it gets its grace if it has been filled meanwhile.
+  const now = skipGrace || Boolean(suspended);
+  const final = now || deleted_at_once;
+  const isEmpty = deleted_at_once && Number.parseFloat(deletion_grace) > 0;
   async function submit(idFor: IdFor) {
     const order = { delete_namespace: { namespace: name, now } };
     const created = await createOperation(idFor([order, reason]), reason, order);
     closeDialog();
     // After a final deletion, no call can act in the namespace any more.
-    if (!created.delete_namespace?.grace) location.assign(`./${link(["namespaces"])}`);
+    if (!created.delete_namespace?.grace) location.assign(`./${link(["namespaces"], { deleted: name })}`);
   }
   return (
-    <FormDialog title={`Delete: ${name}`} label={now ? "Delete for good" : "Delete"} danger submit={submit}>
+    <FormDialog title={`Delete: ${name}`} label={final ? "Delete for good" : "Delete"} danger submit={submit}>
       <p>
-        {now
-          ? "Its keys, endpoints, events and waiting messages are removed, and cannot be restored. Its usage stays."
-          : `Its keys and links stop, and nothing is sent. Unless it is empty, it can be restored for ${duration(deletion_grace)}.`}
+        {isEmpty && "It has no endpoints, events or waiting messages, so it gets no grace period. "}
+        {final
+          ? "Its keys, quota, endpoints, events and waiting messages are removed, and cannot be restored. Its usage stays."
+          : `Its keys and links stop, and nothing is sent. It can be restored for ${duration(deletion_grace)}.`}
       </p>
-      {hasGrace && <CheckField label="Skip the grace period" value={atOnce} onValue={setAtOnce} />}
+      {!suspended && !deleted_at_once && (
+        <CheckField label="Skip the grace period" value={skipGrace} onValue={setSkipGrace} />
+      )}
       <ReasonField focused value={reason} onValue={setReason} />
     </FormDialog>
   );

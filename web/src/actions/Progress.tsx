@@ -63,6 +63,8 @@ export function Progress({ operation }: { operation: Operation }) {
   const recovering = open && operation.recover && !operation.recover.dry_run;
   const repairs = operation.repair_replicas ? targets.filter(({ note }) => note) : [];
   const erasedSome = Number(operation.progress?.applied) + Number(operation.progress?.skipped) > 0;
+  const foundNothing =
+    state === "COMPLETED" && Boolean(operation.replay ?? operation.purge ?? operation.cancel_messages);
   const finished = targets.filter((target) => target.state === "COMPLETED").length;
   return (
     <>
@@ -95,7 +97,7 @@ export function Progress({ operation }: { operation: Operation }) {
       )}
       {!recovering && !recovered && (
         <div role="status">
-          <strong>{progressText(operation)}</strong>
+          <strong>{progressText(operation) || (foundNothing && "Nothing matched.")}</strong>
           {repairs.map((target) => (
             <small key={groupName(target)}>
               {groupName(target)}: {prose(target.note)}

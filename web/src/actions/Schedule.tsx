@@ -1,5 +1,5 @@
 import { useState } from "preact/hooks";
-import { api, request } from "../api/client";
+import { ApiError, api, request } from "../api/client";
 import type { Message } from "../api/schema";
 import { localTime, zoneName } from "../lib/format";
 import { TextField } from "../ui/controls";
@@ -49,7 +49,12 @@ export function RescheduleDialog({ message }: { message: Message }) {
 
 export function CancelMessageDialog({ message }: { message: Message }) {
   const [reason, setReason] = useState("");
-  const submit = () => change(message, "cancel", { reason });
+  // An earlier try whose answer was lost may have cancelled it.
+  const isCancelled = (error: unknown) => error instanceof ApiError && error.metadata.state === "CANCELLED";
+  const submit = () =>
+    change(message, "cancel", { reason }).catch((error) =>
+      isCancelled(error) ? closeDialog() : Promise.reject(error),
+    );
   return (
     <FormDialog title="Cancel this message" label="Cancel it" dismiss="Keep it" danger submit={submit}>
       <p>It will not be delivered. This cannot be undone.</p>

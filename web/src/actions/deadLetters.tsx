@@ -1,8 +1,12 @@
 import { useState } from "preact/hooks";
 import type { DeadLetterFilter } from "../api/schema";
-import { plural } from "../lib/format";
+import { useSummaries } from "../api/summaries";
+import { explainError } from "../lib/failures";
+import { exactTime, plural, words } from "../lib/format";
+import { isDestination } from "../lib/router";
 import { CheckField, SelectField, TextField } from "../ui/controls";
 import { Notice } from "../ui/states";
+import { prose } from "../ui/values";
 import { counting, DryRun, useDryRun } from "./DryRun";
 import { OperationDialog } from "./OperationDialog";
 import { useLateChoice } from "./Recover";
@@ -12,11 +16,15 @@ type Props = { scope: Scope; onCreated?: () => void };
 
 function FilterNote({ scope }: Props) {
   if (!("filter" in scope)) return null;
-  const { error, event_type, selector } = scope.filter;
+  const { error, error_class, event_type, selector, reason, failed_after, failed_before } = scope.filter;
   return (
     <small>
       {selector && "Only those of the chosen cause. "}
-      {error && `Only those with the error “${error.replace(/^=/, "")}”. `}
+      {error && `Only those with the error “${explainError(error.replace(/^=/, ""))}”. `}
+      {error_class && `Only those with the error “${explainError(error_class)}”. `}
+      {reason && `Only those with the reason “${words(reason)}”. `}
+      {failed_after && `Only those that failed from ${exactTime(failed_after)}. `}
+      {failed_before && `Only those that failed before ${exactTime(failed_before)}. `}
       {event_type && `Only those of the type ${event_type}. `}
       Dead letters that were already replayed are left out. To include one, select it in the list.
     </small>
@@ -34,12 +42,25 @@ const versions = {
   pinned: "The settings that each message had, unless the target has changed",
 };
 
-export function ReplayDialog({
-  scope,
-  onCreated,
-  expired,
-  withdrawn,
-}: Props & { expired: boolean; withdrawn?: boolean }) {
+/** Names the destinations at which a replayed message would wait. */
+function Obstacles({ destinations }: { destinations: string[] }) {
+  const names = [...new Set(destinations.filter(isDestination))].slice(0, 100);
+  const summaryOf = useSummaries(names);
+  return names.map((name) => {
+    const stops = summaryOf(name)?.send_status?.stops.filter(({ new_events }) => new_events !== "SENT") ?? [];
+    return (
+      stops.length > 0 && (
+        <Notice key={name} tone="warn">
+          Nothing is sent to {name} now. {prose(...stops.map(({ explanation }) => explanation))}
+        </Notice>
+      )
+    );
+  });
+}
+
+type ReplayProps = Props & { destinations: string[]; expired: boolean; withdrawn?: boolean };
+
+export function ReplayDialog({ scope, onCreated, destinations, expired, withdrawn }: ReplayProps) {
   const [version, setVersion] = useState("latest");
   const [duplicates, setDuplicates] = useState(false);
   const [rate, setRate] = useState("100");
@@ -60,6 +81,7 @@ export function ReplayDialog({
     >
       {withdrawn && <Notice tone="warn">The event is withdrawn. This replay sends it all the same.</Notice>}
       <DryRun result={dryRun} noun="message" verb="sent again" />
+      <Obstacles destinations={destinations} />
       <FilterNote scope={scope} />
       <div class="fields">
         <SelectField label="Send with" options={versions} value={version} onValue={setVersion} />

@@ -38,6 +38,12 @@ export class ApiError extends Error {
   }
 }
 
+class NoAnswer extends Error {}
+
+/** Tells whether a request may have had its effect although it failed. */
+export const isUnanswered = (error: unknown) =>
+  error instanceof NoAnswer || (error instanceof ApiError && error.status >= 500);
+
 export const hasStatus = (error: unknown, ...statuses: number[]) =>
   error instanceof ApiError && statuses.includes(error.status);
 export const hasReason = (error: unknown, reason: string) => error instanceof ApiError && error.reason === reason;
@@ -73,9 +79,9 @@ async function send<T>(method: string, url: string, body: unknown, key: string):
     cache: "no-store",
     signal: AbortSignal.timeout(timeoutMs),
   }).catch(() => {
-    throw new Error("The server did not answer.");
+    throw new NoAnswer("The server did not answer.");
   });
-  if (response.ok) return response.json();
+  if (response.ok) return response.json().catch(() => Promise.reject(new NoAnswer("The answer was cut off.")));
   const status = await response.json().catch(() => undefined);
   throw status?.message
     ? new ApiError(

@@ -5,10 +5,12 @@ import type { Operation, Status } from "./schema";
 const refusals: Record<string, string> = {
   ALLOW_DUPLICATE_REQUIRED: "the receiver may already have the message, and such messages were not included",
   ALREADY_TERMINAL: "the message has already ended",
+  ATTEMPT_BUDGET_USED: "it has used all its attempts; give it up, and then replay it",
   EXPIRE_AT_PASSED: "it is past the expiry time that its sender set",
+  LANE_CLOSED: "the destination is closed or deleted",
   MESSAGE_HELD: "something still needs the message, such as its export",
   NOT_IN_PREVIEW: "it was not in the count that was confirmed",
-  TOO_LATE: "it has ended, or the receiver may already have it",
+  TOO_LATE: "it has ended or is past its deadline, or the receiver may already have it",
 };
 
 /** Errors whose own text is about the insides of the cluster, such as "not the leader". */
@@ -49,6 +51,8 @@ export const audience = { reword: (message: string, _status: Status) => message 
 /** The message of an API error, for someone who filled in a form and wrote no JSON. */
 export function errorText(status: Status) {
   const reason = reasonOf(status);
+  const pastDeadline = reason === "TOO_LATE" && fieldsOf(status).includes("deadline");
+  if (pastDeadline) return "its expiry time or its lifetime has passed; give it up, and then replay it";
   const own = refusals[reason] ?? outages.find(([reasons]) => reasons.test(reason))?.[1];
   const [inJson] = reason === "INVALID_JSON" ? violationsOf(status) : [];
   return own ?? audience.reword(inJson ? `${inJson.field} ${inJson.description}` : status.message, status);

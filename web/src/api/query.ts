@@ -94,6 +94,9 @@ export type PageQuery<Row> = Query<Page<Row>> & { emptyPages: number };
 /** The server bounds the work of a page, so a narrow filter can give empty pages before the first match. */
 const maxEmptyPages = 20;
 
+/** The filters that no index serves. */
+const unindexed = ["event_type", "attribute", "error", "error_class", "attempted_after", "search"];
+
 /** Loads the page of a listing that the location names. */
 export function usePage<Response extends { next_page_token: string }, Row>(
   listing: string | string[],
@@ -114,9 +117,7 @@ export function usePage<Response extends { next_page_token: string }, Row>(
       if (rows.length || !next || skipped === maxEmptyPages || !advance(skipped + 1)) return { rows, next, cut };
     }
   }
-  // No index has the event type, the attributes, the error or the times of attempts.
-  const searched = (data?: Page<Row>) =>
-    Boolean(filters.event_type || filters.attribute || filters.error || filters.attempted_after || data?.cut);
+  const searched = (data?: Page<Row>) => Boolean(data?.cut) || unindexed.some((name) => filters[name]);
   const costly = Boolean(filters.pending || filters.state);
   return { ...useQuery(key, { load, searched, costly }), emptyPages: progress };
 }

@@ -125,6 +125,7 @@ export type Attempt = {
   request_headers: string[];
   extra: NextAttemptReason;
   destination_version: number;
+  chat_text: string;
 };
 export type AuditRecord = {
   actor: string;
@@ -573,6 +574,7 @@ export type DestinationSummary = {
   certificate_expires_at?: string;
   previous_secret_expires_at?: string;
   waiting?: Backlog;
+  written_lifetime: string;
 };
 export type DisabledCause = "DISABLED_CAUSE_UNSPECIFIED" | "FAILING" | "GONE";
 export type Disk = {
@@ -820,6 +822,8 @@ export type GetOverviewResponse = {
   paused: string;
   old_backlogs: OldBacklog[];
   stops: Stop[];
+  troubled_readers: TroubledReader[];
+  entries: string;
 };
 export type GetPlatformResponse = {
   platform?: Platform;
@@ -1250,6 +1254,8 @@ export type Namespace = {
   external_id: string;
   deletion_grace: string;
   stops: Stop[];
+  deletable: boolean;
+  deleted_at_once: boolean;
 };
 export type NamespaceChange = {
   description: string;
@@ -1924,6 +1930,15 @@ export type Shard = {
   counted: boolean;
 };
 export type SideEffect = "SIDE_EFFECT_UNSPECIFIED" | "PUBLISHED" | "NOT_PUBLISHED" | "UNKNOWN" | "RECEIVER_ERROR";
+export type SignTestEventRequest = {
+  destination: string;
+  event_type: string;
+};
+export type SignTestEventResponse = {
+  method: string;
+  headers: string[];
+  body: string;
+};
 export type Snapshot = {
   shard: number;
 };
@@ -2157,6 +2172,10 @@ export type TraceEventResponse = {
 export type TransferLeadership = {
   shard: number;
   to_node_id: string;
+};
+export type TroubledReader = {
+  subscription: string;
+  send_status?: SendStatus;
 };
 export type UncertainAttempt = {
   message_id: string;

@@ -9,3 +9,10 @@ export const useSummaryQuery = (name: string) =>
   );
 
 export const useSummary = (name = "") => usePart(useSummaryQuery(name))?.destinations[0];
+
+/** Loads the state and the counts of some destinations, and returns the function that finds one of them. */
+export function useSummaries(names: string[]) {
+  const url = names.length ? api(["destinationSummaries"], { names }) : "";
+  const summaries = usePart(useQuery<ListDestinationSummariesResponse>(url))?.destinations;
+  return (name: string) => summaries?.find((summary) => summary.name === name);
+}

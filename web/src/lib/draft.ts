@@ -32,3 +32,12 @@ export const setPaths = (draft: Draft, prefix = ""): string[] =>
     if (isDraft(value)) return setPaths(value, `${prefix}${name}.`);
     return String(value || "") ? (prefix + name).replace(/\.(encrypted|value|generate|env|file)$/, "") : [];
   });
+
+/** The paths of the values that differ between two documents. */
+export function changedPaths(before: Draft, after: Draft) {
+  const pathsIn = (patch: Draft, prefix: string): string[] =>
+    Object.entries(patch).flatMap(([name, value]) =>
+      isDraft(value) ? pathsIn(value, `${prefix}${name}.`) : prefix + name,
+    );
+  return pathsIn(mergePatch(before, after), "");
+}

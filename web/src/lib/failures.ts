@@ -22,6 +22,17 @@ export const explainError = (error: string) =>
     word in failures || /^HTTP_\d+$/.test(word) ? explainFailure(word) : word,
   );
 
+/** The inverse of explainError, so that a search finds the words that a list shows. Other texts stay as they are. */
+export function storedError(typed: string) {
+  const [, words = "", rest = ""] = /^([^:]*)(.*)$/s.exec(typed) ?? [];
+  const status = /(?:^|with )status (\d{3})$/i.exec(words)?.[1];
+  if (status) return `HTTP_${status}${rest}`;
+  // A single word, or words that several classes share, may as well be the receiver's own.
+  const has = (name: string) => words.includes(" ") && explainFailure(name).toLowerCase().includes(words.toLowerCase());
+  const [only, another] = Object.keys(failures).filter(has);
+  return only && !another ? only + rest : typed;
+}
+
 const refusedSender = "The usual cause is a signing secret or a password that is not the current one.";
 const wrongUrl = "The usual cause is a wrong URL.";
 const usualCauses: Record<string, string> = {

@@ -1,5 +1,5 @@
 import { useClusterPause } from "../actions/pauses";
-import { api } from "../api/client";
+import { api, hasStatus } from "../api/client";
 import { useQuery } from "../api/query";
 import type { Cluster, Node, RecoveryPoint, Replica, Shard } from "../api/schema";
 import { count, duration, plural, words } from "../lib/format";
@@ -23,10 +23,24 @@ const groupsOf = ({ control_group, shards }: Cluster): Group[] => [
   ...shards.map((shard) => ({ ...shard, name: `Shard ${shard.number}` })),
 ];
 
+/** Says where else the console is served, by the last answer of a node that no longer answers. */
+export function otherNodes(last?: Cluster) {
+  const others = last?.nodes.filter(({ id, state }) => id !== last.answered_by && state !== "REMOVED") ?? [];
+  return others.length ? `The other nodes are at ${others.map((node) => node.http_address).join(", ")}` : "";
+}
+
 export function ClusterPage() {
   const pause = useClusterPause();
+  const query = useCluster();
+  if (query.data && query.error && !hasStatus(query.error, 403))
+    return (
+      <>
+        <PageHeader title="Cluster" badge={<Badge tone="warn">Unknown</Badge>} />
+        <Notice tone="warn">{prose(query.error.message, otherNodes(query.data))}</Notice>
+      </>
+    );
   return (
-    <Loaded query={useCluster()}>
+    <Loaded query={query}>
       {(cluster) => (
         <>
           <PageHeader

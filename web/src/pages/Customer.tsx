@@ -45,7 +45,7 @@ export function CustomerPage() {
             {may("pause_namespace") && !customer.paused && !customer.suspended && (
               <ActionButton action={pauseAction(customer.name, { pause_namespace: { namespace: customer.name } })} />
             )}
-            {may("delete_namespace") && customer.name !== "default" && !customer.in_file && (
+            {may("delete_namespace") && customer.deletable && (
               <Button onClick={() => openDialog(<DeleteNamespaceDialog customer={customer} />)}>Delete</Button>
             )}
             {customer.active && mayCall("CreatePortalLink") && (

@@ -3,10 +3,9 @@ import { PurgeDialog, ReplayDialog } from "../actions/deadLetters";
 import { api, find } from "../api/client";
 import { usePage, useQuery } from "../api/query";
 import type { DeadLetter, ListDeadLettersResponse, Subscription, TerminalReason } from "../api/schema";
-import { explainError } from "../lib/failures";
+import { explainError, storedError } from "../lib/failures";
 import { words } from "../lib/format";
-import { link, navigate, useParams, withParams } from "../lib/router";
-import type { Params } from "../lib/url";
+import { navigate, useParams, withParams } from "../lib/router";
 import { useRights } from "../shell/session";
 import { Badge } from "../ui/Badge";
 import { Button, CheckField } from "../ui/controls";
@@ -28,9 +27,6 @@ const deadLetterReasons: TerminalReason[] = [
   "LIFETIME",
 ];
 const expiryReasons: TerminalReason[] = ["EXPIRE_AT", "LIFETIME"];
-
-/** The list behind a count of dead letters, which leaves out the replayed ones. */
-export const unreplayedLink = (params?: Params) => link(["dead-letters"], { ...params, hide_replayed: true });
 
 const idOf = (row: DeadLetter) => `${row.message_id}-${row.generation}`;
 
@@ -62,7 +58,7 @@ const columns: Column<DeadLetter>[] = [
 ];
 
 export function DeadLettersPage() {
-  const { state, reason, error, selector, type, after, before, hide_replayed, page, ...params } = useParams();
+  const { state, reason, error, status, selector, type, after, before, hide_replayed, ...params } = useParams();
   // The dead letters of a push subscription are kept by its destination.
   const named = params.subscription ? api(["subscriptions", params.subscription]) : "";
   const pushesTo = useQuery(named, { load: find<Subscription>, live: false }).data?.destination;
@@ -73,7 +69,8 @@ export function DeadLettersPage() {
   const filter = {
     destination,
     subscription,
-    error,
+    error: error && storedError(error),
+    error_class: status && `HTTP_${status}`,
     selector,
     event_type: type,
     failed_after: after,
@@ -88,8 +85,8 @@ export function DeadLettersPage() {
   );
   const { may, seesPayloads } = useRights();
 
-  // A selection belongs to the view that it was made in.
-  const view = JSON.stringify([filter, hide_replayed, page]);
+  // A selection belongs to the filters that it was made under, and lasts across their pages.
+  const view = JSON.stringify([filter, hide_replayed]);
   const [selections, setSelections] = useState<Record<string, DeadLetter[]>>({});
   const selected = (selections[view] ?? []).map(
     (row) => query.data?.rows.find((fresh) => idOf(fresh) === idOf(row)) ?? row,
@@ -105,7 +102,7 @@ export function DeadLettersPage() {
   const none = !query.data?.rows.length;
   const empty = (
     <Empty icon="check" title={expired ? "No expired messages" : "No dead letters"}>
-      {destination || subscription || reason || error || selector || type || after || before || hide_replayed
+      {Object.values({ ...filter, state: hide_replayed }).some(Boolean)
         ? "None match these filters."
         : "Messages that cannot be delivered appear here."}
     </Empty>
@@ -128,7 +125,13 @@ export function DeadLettersPage() {
             look="primary"
             disabled={none}
             onClick={() =>
-              openDialog(<ReplayDialog {...dialog} expired={selected.some((row) => row.reason === "EXPIRE_AT")} />)
+              openDialog(
+                <ReplayDialog
+                  {...dialog}
+                  destinations={(selected.length ? selected : (query.data?.rows ?? [])).map((row) => row.destination)}
+                  expired={selected.some((row) => row.reason === "EXPIRE_AT")}
+                />,
+              )
             }
           >
             Replay {which}
@@ -140,6 +143,7 @@ export function DeadLettersPage() {
         <TextFilter param="destination" label="Destination" excludes="subscription" />
         <TextFilter param="subscription" label="Subscription" excludes="destination" />
         {seesPayloads && <TextFilter param="error" label="Error contains" />}
+        <TextFilter param="status" label="HTTP status" />
         <TextFilter param="type" label="Event type" />
         <SelectFilter param="reason" all="Any reason" values={reasons} />
         <PeriodFilter event="Failed" />

@@ -2,7 +2,8 @@ import { DestinationActions } from "../actions/DestinationActions";
 import { RepinNotice } from "../actions/Repin";
 import { api } from "../api/client";
 import { usePart, useQuery } from "../api/query";
-import type { Destination, DestinationSummary } from "../api/schema";
+import type { Destination, DestinationSummary, Subscribe } from "../api/schema";
+import { useSummaries } from "../api/summaries";
 import { useChosenPeriod } from "../history/ChosenBar";
 import { History } from "../history/History";
 import { chatName } from "../lib/chat";
@@ -12,8 +13,8 @@ import { SendBadge } from "../ui/Badge";
 import { Card, Facts, PageHeader, Stat } from "../ui/layout";
 import { Loaded } from "../ui/states";
 import { FoldedCode, prose, Time } from "../ui/values";
-import { unreplayedLink } from "./DeadLetters";
-import { LaneCard, useLanes, useSummaries } from "./Lanes";
+import { LaneCard, useLanes } from "./Lanes";
+import { unreplayedLink } from "./links";
 import { RecentMessages, WaitingStat } from "./Messages";
 import { Stops } from "./Stops";
 
@@ -83,6 +84,12 @@ function Totals({ destination, summary }: { destination: string; summary?: Desti
 
 const schemes: Record<string, string> = { standard_webhooks: "Standard Webhooks", hmac: "HMAC" };
 
+function receivesText({ stream, event_types, attributes = {} }: Subscribe) {
+  const filters = Object.entries(attributes).map(([name, values]) => `${name} is ${values.join(" or ")}`);
+  const types = event_types.join(", ") || (filters.length ? "Entries" : "Every entry");
+  return `${types} of ${stream}${filters.length ? ` whose ${filters.join(", and ")}` : ""}`;
+}
+
 function Settings({ destination }: { destination: Destination }) {
   const { lane, uncertainty, subscribe } = destination;
   const signable = destination.http ?? destination.sqs;
@@ -99,7 +106,7 @@ function Settings({ destination }: { destination: Destination }) {
       <Facts
         of={{
           Description: destination.description,
-          Receives: subscribe && `${subscribe.event_types.join(", ") || "Every entry"} of ${subscribe.stream}`,
+          Receives: subscribe && receivesText(subscribe),
           Versions: subscribe?.opt_in.join(", "),
           Format: chatName(destination.http?.format),
           Profile: destination.profile !== "none" && destination.profile,

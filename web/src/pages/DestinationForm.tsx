@@ -1,9 +1,10 @@
 import { useRef, useState } from "preact/hooks";
 import { RotateDialog, SecretDialog } from "../actions/Secret";
-import { ApiError, api, asError, find, get, request } from "../api/client";
+import { ApiError, api, asError, get, hasStatus, isUnanswered, request } from "../api/client";
+import { newId } from "../api/operations";
 import { useQuery } from "../api/query";
 import type { ApplyDestinationResponse, Destination } from "../api/schema";
-import { type Draft, isDraft, mergePatch, setPaths } from "../lib/draft";
+import { changedPaths, type Draft, isDraft, mergePatch, setPaths } from "../lib/draft";
 import { link, navigate } from "../lib/router";
 import { Button, CodeField } from "../ui/controls";
 import { openDialog, openLastingDialog } from "../ui/Dialog";
@@ -51,9 +52,9 @@ function parse(json: string) {
 }
 
 /** An edit sends only what has changed, because a whole definition cannot remove fields such as the labels. */
-async function store(name: string, draft: Draft, original?: Destination) {
-  const url = api(["destinations", name], { if_version: String(original?.version ?? 0) });
-  if (!original) return request<ApplyDestinationResponse>("PUT", url, { ...draft, name });
+async function update(original: Destination, draft: Draft, if_version: number) {
+  const { name } = original;
+  const url = api(["destinations", name], { if_version });
   const before = definitionOf(original);
   const saved = await request<ApplyDestinationResponse>("PATCH", url, mergePatch(before, draft));
   const removed = setPaths(before).filter((path) => !setPaths(draft).includes(path));
@@ -68,14 +69,22 @@ async function store(name: string, draft: Draft, original?: Destination) {
   return { ...saved, warnings: [why, ...saved.warnings] };
 }
 
-/** A generated secret is only in the response, so only a rotation can give the user one now. */
-function finishLostSave({ name, profile }: Destination, definition: Draft, isNew: boolean) {
-  navigate(link(["destinations", name]));
-  if (!JSON.stringify(definition).includes('"generate":true') && !(isNew && profile === "customer")) return;
-  openDialog(
-    <RotateDialog destination={name} reason="The response with the generated secret was lost">
-      <Notice tone="warn">Your earlier try was saved, but its secret did not arrive. Rotate to get a new one.</Notice>
-    </RotateDialog>,
+/** A repeat with the same ID succeeds if its first try has generated a secret, and returns that secret again. */
+async function create(name: string, draft: Draft, request_id: string, unanswered: boolean) {
+  const url = api(["destinations", name], { if_version: "0", request_id });
+  return request<ApplyDestinationResponse>("PUT", url, { ...draft, name }).catch((error) => {
+    if (!hasStatus(error, 412)) throw error;
+    const doubt = unanswered ? " Your earlier try may have created it, so look at its settings." : "";
+    throw new Error(`A destination named ${name} already exists.${doubt}`);
+  });
+}
+
+function conflict(seen: Destination, current: Destination, unanswered: boolean) {
+  const paths = changedPaths(definitionOf(seen), definitionOf(current));
+  return new Error(
+    `This destination has changed since you opened it, last by "${current.created_by}"` +
+      `${paths.length ? `: "${paths.join(", ")}"` : ""}. ${unanswered ? "That may include your earlier try. " : ""}` +
+      "Save again to make your changes on top of that.",
   );
 }
 
@@ -83,27 +92,33 @@ function Editor({ original }: { original?: Destination }) {
   const [draft, setDraft] = useState<Draft>(original ? definitionOf(original) : { name: "", http: signedWebhook });
   const [json, setJson] = useState<string>();
   const [syntaxError, setSyntaxError] = useState("");
-  // The name under which a save got no definite answer.
-  const unanswered = useRef("");
+  const [requestId] = useState(newId);
+  // The newest version that the user knows of.
+  const seen = useRef(original);
+  // A save has got no definite answer.
+  const unanswered = useRef(false);
+
+  async function store(name: string, definition: Draft) {
+    const known = seen.current;
+    if (!original || !known) return create(name, definition, requestId, unanswered.current);
+    return update(original, definition, known.version).catch(async (error) => {
+      if (!hasStatus(error, 412)) throw error;
+      seen.current = await get<Destination>(api(["destinations", name]));
+      throw conflict(known, seen.current, unanswered.current);
+    });
+  }
 
   async function save(definition: Draft) {
     const name = original?.name ?? String(definition.name ?? "").trim();
     if (!name) throw new Error("The destination needs a name.");
-    const current = await find<Destination>(api(["destinations", name]));
-    if (current && current.version !== original?.version) {
-      if (unanswered.current === name) return finishLostSave(current, definition, !original);
-      throw new Error(
-        original
-          ? "This destination has changed since you opened it. Reload the page to edit the new version."
-          : `A destination named ${name} already exists.`,
-      );
-    }
-    const saved = await store(name, definition, original).catch((error) => {
-      if (!(error instanceof ApiError && error.status < 500)) unanswered.current = name;
+    const saved = await store(name, definition).catch((error) => {
+      unanswered.current ||= isUnanswered(error);
       throw error;
     });
     navigate(link(["destinations", name]));
-    if (saved.warnings.length || saved.generated_secret) openLastingDialog(<Saved saved={saved} />);
+    const generates = JSON.stringify(definition).includes('"generate":true');
+    if (generates && !saved.generated_secret && unanswered.current) openDialog(<LostSecret name={name} />);
+    else if (saved.warnings.length || saved.generated_secret) openLastingDialog(<Saved saved={saved} />);
   }
 
   function switchView() {
@@ -153,5 +168,14 @@ function Saved({ saved }: { saved: ApplyDestinationResponse }) {
     <SecretDialog title={`Saved ${saved.name}`} destination={saved.name} secret={saved.generated_secret}>
       {warningNotices(saved.warnings)}
     </SecretDialog>
+  );
+}
+
+/** An update's generated secret is only in its response, so only a rotation can give the user one now. */
+function LostSecret({ name }: { name: string }) {
+  return (
+    <RotateDialog destination={name} reason="The response with the generated secret was lost">
+      <Notice tone="warn">Your earlier try was saved, but its secret did not arrive. Rotate to get a new one.</Notice>
+    </RotateDialog>
   );
 }

@@ -1,7 +1,13 @@
 import { useContext } from "preact/hooks";
 import { api } from "../api/client";
 import { usePage, useQuery } from "../api/query";
-import type { DestinationSummary, GetOverviewResponse, Lane, ListDestinationSummariesResponse } from "../api/schema";
+import type {
+  DestinationSummary,
+  GetOverviewResponse,
+  Lane,
+  ListDestinationSummariesResponse,
+  TroubledReader,
+} from "../api/schema";
 import { link, useParams } from "../lib/router";
 import { NamespaceOverview, useRights } from "../shell/session";
 import { SendBadge } from "../ui/Badge";
@@ -82,6 +88,19 @@ const laneColumns = (lanes: Lane[], backlogOf: (lane: Lane) => string): Column<L
   { title: "Backlog", numeric: true, cell: backlogOf },
 ];
 
+const readerColumns: Column<TroubledReader>[] = [
+  {
+    title: "Reader",
+    cell: ({ subscription, send_status }) => (
+      <>
+        <a href={link(["subscriptions", subscription])}>{subscription}</a>
+        <StopList stops={send_status?.stops} />
+      </>
+    ),
+  },
+  { title: "State", cell: (row) => <SendBadge of={row.send_status} /> },
+];
+
 const onlyTheNamespace = <p class="padded muted">All destinations are stopped, for the reason above.</p>;
 
 function TroubledLanes() {
@@ -89,7 +108,7 @@ function TroubledLanes() {
   const backlogOf = useLaneBacklogs(query.data?.troubled_lanes ?? []);
   const empty = (
     <Empty icon="check" title="Nothing is in trouble">
-      Destinations and consumer groups that are paused, failing or behind appear here.
+      Destinations and subscriptions that are paused, failing or behind appear here.
     </Empty>
   );
   return (
@@ -100,8 +119,12 @@ function TroubledLanes() {
             rows={overview.troubled_lanes}
             id={(lane) => `${lane.destination}/${lane.slot}`}
             columns={laneColumns(overview.troubled_lanes, backlogOf)}
-            empty={overview.stops.length ? onlyTheNamespace : !overview.unreadable_shards.length && empty}
+            empty={
+              !overview.troubled_readers?.length &&
+              (overview.stops.length ? onlyTheNamespace : !overview.unreadable_shards.length && empty)
+            }
           />
+          <Table rows={overview.troubled_readers ?? []} id={(row) => row.subscription} columns={readerColumns} />
           <LeftOut count={overview.unreadable_shards.length} noun="shard" />
           {overview.troubled_lanes_capped && (
             <Notice tone="plain">

@@ -8,7 +8,7 @@ import { HiddenPayload, Payloads } from "../ui/PayloadCard";
 import { Loaded, Notice } from "../ui/states";
 import { type Column, Table } from "../ui/Table";
 import { Copyable, MessageLink, Time } from "../ui/values";
-import { traceLink } from "./Trace";
+import { traceLink } from "./links";
 
 const columns: Column<EntryMessage>[] = [
   { title: "Message", cell: (row) => <MessageLink id={row.message_id} /> },

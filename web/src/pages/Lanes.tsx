@@ -1,6 +1,7 @@
 import { api } from "../api/client";
-import { usePart, useQuery } from "../api/query";
-import type { Lane, LaneTarget, ListDestinationSummariesResponse, ListLanesResponse } from "../api/schema";
+import { useQuery } from "../api/query";
+import type { Lane, LaneTarget, ListLanesResponse } from "../api/schema";
+import { useSummaries } from "../api/summaries";
 import { explainFailure, failureSentences } from "../lib/failures";
 import { bytes, count, plural, words } from "../lib/format";
 import { isDestination, link } from "../lib/router";
@@ -11,13 +12,6 @@ import { StopList } from "./Stops";
 
 export const useLanes = (destination = "") =>
   useQuery<ListLanesResponse>(destination && api(["lanes"], { destination, page_size: 1000 }));
-
-/** Loads the state and the counts of some destinations, and returns the function that finds one of them. */
-export function useSummaries(names: string[]) {
-  const url = names.length ? api(["destinationSummaries"], { names }) : "";
-  const summaries = usePart(useQuery<ListDestinationSummariesResponse>(url))?.destinations;
-  return (name: string) => summaries?.find((summary) => summary.name === name);
-}
 
 /** Returns the function that says what waits behind a lane. Only a destination's summary counts events in streams. */
 export function useLaneBacklogs(lanes: Lane[]) {

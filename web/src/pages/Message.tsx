@@ -14,9 +14,9 @@ import { Card, Facts, PageHeader } from "../ui/layout";
 import { PayloadCard } from "../ui/PayloadCard";
 import { Empty, Loaded, Notice } from "../ui/states";
 import { Copyable, LaneLink, prose, Time } from "../ui/values";
+import { traceLink } from "./links";
 import { StopList } from "./Stops";
 import { Timeline } from "./Timeline";
-import { traceLink } from "./Trace";
 
 export function MessagePage({ id }: { id: string }) {
   return (
@@ -128,7 +128,14 @@ function Actions({ message }: Props) {
   const { may, mayCall } = useRights();
   const changes = state === "SCHEDULED" && !message.subscription;
   const scope = { message_ids: [id] };
-  const replay = <ReplayDialog scope={scope} expired={state === "EXPIRED"} withdrawn={!!message.withdrawn_at} />;
+  const replay = (
+    <ReplayDialog
+      scope={scope}
+      destinations={[message.destination]}
+      expired={state === "EXPIRED"}
+      withdrawn={!!message.withdrawn_at}
+    />
+  );
   const ended = ["DEAD_LETTERED", "EXPIRED", "DELIVERED"].includes(state);
   return (
     <>

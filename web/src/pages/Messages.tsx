@@ -12,7 +12,7 @@ import { Card, PageHeader, Stat } from "../ui/layout";
 import { Empty, Loaded } from "../ui/states";
 import { type Column, PagedTable, Table } from "../ui/Table";
 import { LaneLink, MessageLink, Time } from "../ui/values";
-import { traceLink } from "./Trace";
+import { pendingLink, traceLink } from "./links";
 
 /** PENDING stands for the four states that follow it. */
 const states: (GenerationState | "PENDING")[] = [
@@ -26,8 +26,6 @@ const states: (GenerationState | "PENDING")[] = [
   "EXPIRED",
   "CANCELLED",
 ];
-
-export const pendingLink = (destination?: string) => link(["messages"], { destination, state: "PENDING" });
 
 /** The list behind it has only the messages, so it says how many events have none yet. */
 export function WaitingStat({ of, lane }: { of?: Backlog; lane: string }) {

@@ -17,9 +17,8 @@ import { laneSuffix } from "./Lanes";
 import { ClusterAttention } from "./Overview";
 import { StopList } from "./Stops";
 
-const searchLabel = "Name begins with, or label=value";
-export const namespaceFilter = (text = "") =>
-  text.includes("=") ? { label: text.trim() } : { name_prefix: text.trim() };
+const searchLabel = "Name, description or label";
+export const namespaceFilter = (text = "") => (text.includes("=") ? { label: text.trim() } : { search: text.trim() });
 
 export function NamespaceState({ namespace: { active, deletion_id, suspended, paused } }: { namespace: Namespace }) {
   if (deletion_id) return <Badge tone="warn">Being deleted</Badge>;
@@ -57,19 +56,17 @@ const columns: Column<Namespace>[] = [
 
 const noMatch = (
   <Empty icon="search" title="No such namespace">
-    Names and labels are case-sensitive.
+    A label that is written as key=value must be complete, and its case matters.
   </Empty>
 );
 
 export function NamespacesPage() {
-  const query = usePage(
-    "namespaces",
-    namespaceFilter(useParams().find),
-    (page: ListNamespacesResponse) => page.namespaces,
-  );
+  const { find, deleted } = useParams();
+  const query = usePage("namespaces", namespaceFilter(find), (page: ListNamespacesResponse) => page.namespaces);
   return (
     <>
       <PageHeader title="All namespaces" about="Who is in trouble, across the cluster." />
+      {deleted && <Notice tone="info">“{deleted}” was deleted for good, and cannot be restored.</Notice>}
       <ClusterAttention />
       {useRights().mayCall("GetOverview") && <Troubled />}
       <div class="filters wide">

@@ -51,7 +51,7 @@ function shown([label, text]: [string, string]) {
 function titleOf(operation: Operation) {
   const { kind, parameters } = kindOf(operation);
   const subject = labelled(parameters).find(([label]) =>
-    ["Destination", "Subscription", "Stream", "Node id"].includes(label),
+    ["Destination", "Subscription", "Stream", "Node id", "Namespace"].includes(label),
   );
   return words(kind) + (subject ? `: ${subject[1]}` : "") + (parameters.dry_run ? " (dry run)" : "");
 }

@@ -14,11 +14,10 @@ import { Card, PageHeader, Stat } from "../ui/layout";
 import { Empty, Loaded } from "../ui/states";
 import { Table } from "../ui/Table";
 import { prose } from "../ui/values";
-import { Nodes, useCluster } from "./Cluster";
-import { unreplayedLink } from "./DeadLetters";
+import { Nodes, otherNodes, useCluster } from "./Cluster";
 import { findingTitle, findingTone, Health, isImpaired, missingReports } from "./Findings";
 import { laneSuffix, useLaneBacklogs } from "./Lanes";
-import { pendingLink } from "./Messages";
+import { pendingLink, unreplayedLink } from "./links";
 import { StopList, Stops } from "./Stops";
 
 export function OverviewPage() {
@@ -87,7 +86,12 @@ const shownFindings = 3;
 function* clusterItems({ data: cluster, error }: Query<Cluster>, enters: boolean, stopped = ""): Generator<Item> {
   const common = { icon: "servers", href: link(["cluster"]) } as const;
   if (error && !hasStatus(error, 403))
-    yield { ...common, tone: "warn", title: "The cluster's health cannot be read", detail: prose(error.message) };
+    yield {
+      ...common,
+      tone: "warn",
+      title: "The cluster's health cannot be read",
+      detail: prose(error.message, otherNodes(cluster)),
+    };
   if (!cluster) return;
   const { health } = cluster;
   const isShown = ({ kind, namespace }: Finding) => kind.startsWith("paused") || namespace === stopped;
@@ -157,6 +161,15 @@ function* attentionItems(overview: GetOverviewResponse, backlogOf: (lane: Lane) 
       href: link(["uncertain"]),
     };
   yield* troubled_lanes.map((lane) => laneItem(lane, troubled_lanes, backlogOf(lane)));
+  for (const { subscription, send_status } of overview.troubled_readers ?? [])
+    yield {
+      icon: "clock",
+      tone: "warn",
+      title: subscription,
+      detail: <StopList stops={send_status?.stops} />,
+      href: link(["subscriptions", subscription]),
+      badge: <SendBadge of={send_status} />,
+    };
   if (Number(totals?.dead_letters))
     yield {
       icon: "failed",
@@ -225,7 +238,7 @@ function Attention({ overview, cluster }: Props & { cluster: Query<Cluster> }) {
     });
   const loading = (seesAll && !all.data) || !(cluster.data || cluster.error);
   if ((loading || stopped) && !items.length) return null;
-  if (!items.length && !Object.values(overview.totals ?? {}).some(Number)) {
+  if (!items.length && ![overview.entries, ...Object.values(overview.totals ?? {})].some(Number)) {
     return (
       <Card>
         <Empty icon="send" title="No messages yet">

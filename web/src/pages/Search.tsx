@@ -12,7 +12,7 @@ import type {
   SearchNamesResponse,
 } from "../api/schema";
 import { loadTraces } from "../api/traces";
-import { sentence, shortId, words } from "../lib/format";
+import { shortId, words } from "../lib/format";
 import { delayedTo, link, useParams } from "../lib/router";
 import { namespaceLink } from "../shell/namespace";
 import { Caller, useRights } from "../shell/session";
@@ -20,8 +20,8 @@ import { Badge } from "../ui/Badge";
 import { Card, PageHeader } from "../ui/layout";
 import { Empty, Loaded } from "../ui/states";
 import { type Column, Table } from "../ui/Table";
+import { traceLink } from "./links";
 import { namespaceFilter, SearchedNamespace } from "./Namespaces";
-import { traceLink } from "./Trace";
 
 /** What shortId shows, or only its end. */
 const shortenedId = /^(msg_)?(…|\.{3})|^(msg_)?(?=.*\d)[a-z\d]{12}$/i;
@@ -62,13 +62,12 @@ function eventResult({ event_id, event_type, fates }: EventTrace): Result {
 /** A submitted message is its own event, and is listed as a message. */
 const searchEvents = async (text: string) => (await loadTraces(text)).filter(({ stream }) => stream).map(eventResult);
 
-/** For a platform. The names of namespaces are case-sensitive, so the usual spellings are tried. */
+/** For a platform. Names that begin with the text come first, or many other matches could displace them. */
 async function searchCustomers(text: string): Promise<Result[]> {
-  const list = (name: string) =>
-    find<ListNamespacesResponse>(api(["namespaces"], { ...namespaceFilter(name), page_size: 10 }));
-  const pages = await Promise.all([...new Set([text, text.toLowerCase(), sentence(text.toLowerCase())])].map(list));
-  return pages
-    .flatMap((page) => page?.namespaces ?? [])
+  const list = (filter: object) => find<ListNamespacesResponse>(api(["namespaces"], { ...filter, page_size: 10 }));
+  const pages = await Promise.all([{ name_prefix: text }, namespaceFilter(text)].map(list));
+  const byName = new Map(pages.flatMap((page) => page?.namespaces ?? []).map((one) => [one.name, one]));
+  return [...byName.values()]
     .filter(({ name }) => name !== "default")
     .map(({ name, description }) => ({
       kind: "customer",

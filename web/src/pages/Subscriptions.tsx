@@ -10,6 +10,7 @@ import type {
   SubscriptionConsumer,
   SubscriptionPosition,
 } from "../api/schema";
+import { useSummaries } from "../api/summaries";
 import { count, duration, mayBeAny, rate } from "../lib/format";
 import { link, useParams } from "../lib/router";
 import { useRights } from "../shell/session";
@@ -20,8 +21,8 @@ import { Card, Facts, PageHeader, Stat } from "../ui/layout";
 import { Empty, Loaded, Notice } from "../ui/states";
 import { type Column, PagedTable, Table } from "../ui/Table";
 import { Amount, FoldedCode, LaneLink, prose, Time } from "../ui/values";
-import { unreplayedLink } from "./DeadLetters";
-import { useLanes, useSummaries } from "./Lanes";
+import { useLanes } from "./Lanes";
+import { unreplayedLink } from "./links";
 import { RecentMessages, WaitingStat } from "./Messages";
 import { Stops } from "./Stops";
 
@@ -169,7 +170,7 @@ function SubscriptionView({ stored }: { stored: Subscription }) {
     may("replay") &&
       failed && {
         label: "Replay dead letters",
-        opens: <ReplayDialog scope={{ filter: deadLetters }} expired={false} />,
+        opens: <ReplayDialog scope={{ filter: deadLetters }} destinations={[destination]} expired={false} />,
         fits: true,
       },
     may("cancel_messages") && backlog && cancelAction({ subscription: name, waiting }),

@@ -37,6 +37,10 @@ export function Timeline({
   const delayed = delayedTo(destination);
   const end = history.find((entry) => entry.generation === number && entry.event === "ENDED");
   const cancelledBy = generation.reason === "CANCELLED" && [end?.actor, end?.reason].filter(Boolean).join(": ");
+  const witness = attempts
+    .flatMap(({ resolutions }) => resolutions)
+    .find(({ actor, side_effect }) => generation.reason === "EVIDENCE" && actor && side_effect === "PUBLISHED")?.actor;
+  const told = cancelledBy ? `By ${cancelledBy}` : witness && `${witness} said that it had arrived`;
   return (
     <Card
       title={number > 1 || generations.length > 1 ? `Delivery ${number}` : "Delivery"}
@@ -78,8 +82,8 @@ export function Timeline({
         {ended_at && (
           <Step tone={toneOf(state)} title={words(state)} at={ended_at}>
             <small>
-              {cancelledBy ? `By ${cancelledBy}` : (endings[generation.reason] ?? words(generation.reason))}
-              {end?.actor && !cancelledBy && `, by ${end.actor}`}
+              {told || (endings[generation.reason] ?? words(generation.reason))}
+              {end?.actor && !told && `, by ${end.actor}`}
             </small>
             {end?.operation_id && <a href={link(["operations", end.operation_id])}>View the operation</a>}
           </Step>
@@ -128,6 +132,7 @@ function AttemptStep({ attempt, target }: { attempt: Attempt; target?: string })
           />
           <Facts of={evidence?.details ?? {}} />
         </details>
+        {attempt.chat_text && <FoldedCode title="Text for the channel" text={attempt.chat_text} open />}
         {attempt.request_headers.length > 0 && (
           <FoldedCode title="Request headers" text={attempt.request_headers.join("\n")} />
         )}

@@ -14,8 +14,6 @@ import { Copyable, LaneLink, MessageLink, prose, Time } from "../ui/values";
 import { SearchedNamespace } from "./Namespaces";
 import { StopList } from "./Stops";
 
-export const traceLink = (idOrKey: string) => link(["trace"], { event: idOrKey });
-
 /** A push subscription is named too, because a destination may have several, and a seek needs that name. */
 function receiverOf({ destination, subscription, message }: EventFate) {
   if (!destination && !subscription) {

@@ -44,7 +44,7 @@ const columns: Column<UncertainAttempt>[] = [
 ];
 
 export function UncertainPage() {
-  const params = useParams();
+  const { page, ...params } = useParams(); // a selection lasts across the pages
   return (
     <>
       <PageHeader

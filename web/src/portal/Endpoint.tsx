@@ -14,20 +14,14 @@ import { Card, Facts, PageHeader } from "../ui/layout";
 import { Loaded, Notice } from "../ui/states";
 import { Time } from "../ui/values";
 import { isChat } from "./Chat";
-import {
-  DeleteDialog,
-  PauseDialog,
-  RecoverDialog,
-  RevealDialog,
-  switchOffer,
-  TestDialog,
-  useStopOffers,
-} from "./dialogs";
+import { DeleteDialog, PauseDialog, RecoverDialog, RevealDialog, switchOffer, useStopOffers } from "./dialogs";
 import { eventTypesText } from "./Endpoints";
 import { Events } from "./Events";
 import { filterRows } from "./Filters";
-import { Link, reason, useMay } from "./session";
+import { Link, reason, useCatalog, useMay } from "./session";
 import { hasStop, lookOf, newEventsTexts, StatusBadges, sendsDespite, stopText } from "./stops";
+import { CurlDialog, TestDialog } from "./TestEvent";
+import { byType, receivedBy } from "./versions";
 import { hasFailed } from "./words";
 
 export const toEndpoints = { href: link([]), text: "Endpoints" };
@@ -57,6 +51,7 @@ export function EndpointPage({ name }: { name: string }) {
               it missed.
             </Notice>
           )}
+          <DeprecationNotice endpoint={endpoint} />
           <History destination={name} summary={summary} noun="event" />
           <Events endpoint={endpoint} waiting={summary?.waiting} />
           <Settings endpoint={endpoint} summary={summary} />
@@ -81,6 +76,19 @@ function StopsNotice({ endpoint, status: { stops, new_events } }: Props & { stat
   );
 }
 
+function DeprecationNotice({ endpoint: { subscribe } }: Props) {
+  const catalog = byType(useCatalog(subscribe?.stream));
+  const received = subscribe ? catalog.flatMap((versions) => receivedBy(subscribe, versions) ?? []) : [];
+  const names = received.filter(({ deprecated, retired }) => deprecated && !retired).map(({ name }) => name);
+  if (!names.length) return null;
+  return (
+    <Notice tone="warn">
+      The provider has deprecated what this endpoint gets as {names.join(", ")}.{" "}
+      <a href={link(["types"])}>See the event types</a>
+    </Notice>
+  );
+}
+
 function EndpointActions({ endpoint, stops }: Props & { stops: Stop[] }) {
   const { name, verification } = endpoint;
   const { reveal_secrets } = useContext(Link);
@@ -99,6 +107,9 @@ function EndpointActions({ endpoint, stops }: Props & { stops: Stop[] }) {
     operates && sends && { label: "Pause", opens: <PauseDialog name={name} /> },
     edits && !hasStop(stops, "SWITCHED_OFF") && switchOffer(name, false),
     edits && { label: "Edit", opens: link(["endpoints", name, "edit"]) },
+    useMay("test") &&
+      endpoint.http &&
+      !isChat(endpoint) && { label: "Copy as curl", opens: <CurlDialog endpoint={endpoint} /> },
     editsSecret && reveal_secrets && { label: "Show secret", opens: <RevealDialog name={name} /> },
     editsSecret && {
       label: "Rotate secret",

@@ -1,22 +1,23 @@
 import { useContext } from "preact/hooks";
-import { SecretDialog } from "../actions/Secret";
-import { api, hasStatus, request } from "../api/client";
+import { RotateDialog, SecretDialog } from "../actions/Secret";
+import { api, get, hasStatus, request } from "../api/client";
 import { randomHex } from "../api/operations";
 import { useQuery } from "../api/query";
-import type { ApplyDestinationResponse, CatalogEventType, Destination } from "../api/schema";
+import type { ApplyDestinationResponse, CatalogEventType, Destination, GetPortalResponse } from "../api/schema";
 import { useSummary } from "../api/summaries";
 import { addressOf } from "../api/targets";
 import { chatName } from "../lib/chat";
+import { changedPaths } from "../lib/draft";
 import { sentence } from "../lib/format";
 import { link, navigate } from "../lib/router";
 import { binderOf, CheckField, SelectField, TextField } from "../ui/controls";
-import { openLastingDialog } from "../ui/Dialog";
+import { openDialog, openLastingDialog } from "../ui/Dialog";
 import { Form } from "../ui/Form";
 import { Card, PageHeader } from "../ui/layout";
 import { Loaded, Notice, warningNotices } from "../ui/states";
 import { AuthenticationFields, authenticationSettings, authenticationValues } from "./Authentication";
 import { choicesOf, TypeChoice, VersionChoice } from "./Catalog";
-import { ChatPreview, chats } from "./Chat";
+import { ChatPreview, chats, isChat } from "./Chat";
 import { toEndpoints } from "./Endpoint";
 import { useEndpoints } from "./Endpoints";
 import { reworded } from "./errors";
@@ -24,8 +25,8 @@ import { FilterFields, filterRows, filterSettings } from "./Filters";
 import { HeaderFields, headerRows, headerSettings } from "./Headers";
 import { QueueFields, queueSettings, queueValues } from "./Queue";
 import { useForm } from "./renewal";
-import { Link, useCatalog, useOffer } from "./session";
-import { byType, type Choice, choose, linesOf, selects, withVersion } from "./versions";
+import { Link, reason, useCatalog, useOffer } from "./session";
+import { byType, type Choice, choose, isDefault, linesOf, selects, withVersion } from "./versions";
 
 /** The API's limit for one filter. */
 const maxTypes = 64;
@@ -53,12 +54,15 @@ export function EditEndpointPage({ name }: { name: string }) {
   );
 }
 
-function explain(error: Error, editing: boolean) {
+async function explain(error: Error, original?: Destination) {
   if (!hasStatus(error, 412)) return error;
+  if (!original)
+    return new Error("This endpoint was added already. Open it from the list, and rotate its secret to get one.");
+  const { version, created_at, ...current } = await get<Destination>(api(["destinations", original.name]));
+  const changed = new Set(changedPaths(original, { ...original, ...current }).map((path) => reworded(path)));
   return new Error(
-    editing
-      ? "This endpoint has changed since you opened it. Reload the page to edit the new settings."
-      : "This endpoint was added already. Open it from the list, and rotate its secret to get one.",
+    `This endpoint has changed since you opened it${changed.size ? `: ${[...changed].join(", ")}` : ""}. ` +
+      "Reload the page to edit the new settings.",
   );
 }
 
@@ -152,8 +156,12 @@ function Editor({ original }: { original?: Destination }) {
           ...headerSettings(headers),
           ...authenticationSettings(authentication, original?.http),
         };
+    // The provider may have changed its defaults since the form was drawn. An edit is guarded by its version instead.
+    const now = stored ? undefined : await get<GetPortalResponse>(api(["portal"]));
+    const overtaken = ({ version }: Choice) =>
+      now && !sameItems(now.opt_in, defaults) && !isDefault(version, now.event_types, now.opt_in);
     const opt_in = selected
-      .filter(({ explicit }) => explicit)
+      .filter((choice) => choice.explicit || overtaken(choice))
       .reduce((names, { versions, version }) => withVersion(names, versions, version.name), optIn);
     // The stored list may have the provider's defaults. Sending it back would make them the customer's own choice.
     const untouched = stored && sameItems(opt_in, stored.opt_in) && sameItems(event_types, stored.event_types);
@@ -163,10 +171,11 @@ function Editor({ original }: { original?: Destination }) {
       subscribe: { stream, event_types, opt_in: untouched ? [] : opt_in, attributes: filterSettings(filters) },
     };
     const target = api(["destinations", name], { if_version: String(version), paused, request_id: values.requestId });
-    const saved = await request<ApplyDestinationResponse>("PUT", target, endpoint).catch((error) =>
-      Promise.reject(explain(error, Boolean(original))),
-    );
+    const saved = await request<ApplyDestinationResponse>("PUT", target, endpoint).catch(async (error) => {
+      throw await explain(error, original);
+    });
     navigate(link(["endpoints", name]));
+    if (isChat(original) && !chat) return openDialog(<FirstSecret name={name} revealable={reveal_secrets} />);
     const secret = chat ? "" : saved.generated_secret; // no chat service checks a signature
     if (!secret && !saved.warnings.length) return;
     openLastingDialog(
@@ -262,5 +271,14 @@ function Editor({ original }: { original?: Destination }) {
         )}
       </Form>
     </div>
+  );
+}
+
+/** The secret of a chat was never shown, because no chat service checks a signature. */
+function FirstSecret({ name, revealable }: { name: string; revealable: boolean }) {
+  return (
+    <RotateDialog destination={name} reason={reason} revealable={revealable}>
+      <Notice tone="info">The endpoint was saved. Its requests are now signed, so rotate to get the secret.</Notice>
+    </RotateDialog>
   );
 }

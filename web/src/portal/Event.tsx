@@ -141,7 +141,11 @@ function NextAttempt({ at }: { at: string }) {
 
 type AttemptProps = { attempt: Attempt; target?: string; open: boolean };
 
-function AttemptStep({ attempt: { number, outcome, admitted_at, request_headers }, target, open }: AttemptProps) {
+function AttemptStep({
+  attempt: { number, outcome, admitted_at, request_headers, chat_text },
+  target,
+  open,
+}: AttemptProps) {
   const result = outcome?.side_effect ?? "IN_FLIGHT";
   const evidence = outcome?.evidence;
   const answered = Object.entries(evidence?.details ?? {}).map((header) => header.join(": "));
@@ -158,6 +162,7 @@ function AttemptStep({ attempt: { number, outcome, admitted_at, request_headers 
           {redirect.includes("[redacted]") && " [redacted] stands for a part of your present URL."}
         </p>
       )}
+      {chat_text && <FoldedCode title="Text for the channel" text={chat_text} open={open} />}
       {request_headers.length > 0 && (
         <FoldedCode title="Request headers" text={request_headers.join("\n")} open={open} />
       )}

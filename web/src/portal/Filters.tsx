@@ -38,7 +38,9 @@ export function FilterFields({ rows, onRows }: { rows: Row[]; onRows: (rows: Row
   const canAdd = !attributes.length || unused.length > 0;
   return (
     <Card title="Filters" aside={canAdd && <Button onClick={add}>Add filter</Button>} padded>
-      <small>An event is sent only if it has each of these attributes, with one of the values.</small>
+      <small>
+        An event is sent only if it has each of these attributes, with one of the values. Separate values with commas.
+      </small>
       {rows.map((row, i) => (
         <div key={row.id} class="header-row">
           {attributes.length ? (
@@ -62,7 +64,7 @@ export function FilterFields({ rows, onRows }: { rows: Row[]; onRows: (rows: Row
           )}
           <input
             aria-label={`Values of filter ${i + 1}`}
-            placeholder="Values, separated by commas"
+            placeholder="Values"
             required
             value={row.values}
             onInput={(event) => change(row, { values: event.currentTarget.value })}

@@ -52,7 +52,7 @@ function Session({ token }: { token: string }) {
 }
 
 function Brand() {
-  const { name = "", logo } = useContext(Link).portal ?? {};
+  const { name = keyRefused.value?.metadata.provider, logo } = useContext(Link).portal ?? {};
   return (
     <a class="brand" href="#/">
       {logo ? <img src={logoUrl(logo)} alt="" /> : <Icon name="send" />}
@@ -101,7 +101,7 @@ function Heading({ section = "" }: { section?: string }) {
 
 function NoLink() {
   const refusal = useStore(keyRefused);
-  const renewal = refusal?.metadata.renew_url;
+  const { renew_url: renewal, return_url, provider } = refusal?.metadata ?? {};
   const invalid = refusal?.reason === "LINK_EXPIRED" ? "This link has expired" : "This link is not valid";
   return (
     <Card>
@@ -110,6 +110,11 @@ function NoLink() {
         {renewal && (
           <a class="button primary" href={renewal} rel="noreferrer">
             Get a new link
+          </a>
+        )}{" "}
+        {return_url && (
+          <a class="button" href={return_url} target="_top" rel="noreferrer">
+            Back{provider && ` to ${provider}`}
           </a>
         )}
       </Empty>

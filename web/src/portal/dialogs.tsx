@@ -5,23 +5,20 @@ import { type Preset, useRecover } from "../actions/Recover";
 import { RecoverProgress, RecoverSummary, recoverResult } from "../actions/RecoverSummary";
 import { SecretDialog } from "../actions/Secret";
 import { switchAction } from "../actions/Switch";
-import { WaitingNotice } from "../actions/Waiting";
-import { api, request } from "../api/client";
+import { LifetimeNotice, WaitingNotice } from "../actions/Waiting";
+import { api, hasReason, request } from "../api/client";
 import { errorText, refusalText } from "../api/errors";
 import { createOperation, follow, isOpen, type Order } from "../api/operations";
-import type { Destination, Operation, RevealedSecret, RevealSecretResponse, Stop, SubmitResponse } from "../api/schema";
-import { indentJson } from "../lib/payload";
+import type { Operation, RevealedSecret, RevealSecretResponse, Stop } from "../api/schema";
 import { link, navigate } from "../lib/router";
 import type { Offer } from "../ui/Actions";
-import { Button, CheckField, SelectField } from "../ui/controls";
+import { Button, CheckField } from "../ui/controls";
 import { closeDialog, Dialog, openDialog, openLastingDialog } from "../ui/Dialog";
 import { FormDialog, type IdFor } from "../ui/Form";
 import { Notice } from "../ui/states";
-import { Code, Copyable, prose } from "../ui/values";
-import { ChatPreview } from "./Chat";
+import { Copyable, prose } from "../ui/values";
 import { reason, useCatalog, useMay } from "./session";
 import { hasStop, Outcome } from "./stops";
-import { askedBy, byType, isOutdated } from "./versions";
 
 /** A longer operation goes on in the background. */
 const followMs = 5000;
@@ -48,6 +45,7 @@ type Props = { name: string };
 export const PauseDialog = ({ name }: Props) => (
   <Confirm title="Pause this endpoint" label="Pause" order={{ pause_lane: { destination: name } }}>
     <p>Nothing is sent until you resume it. Events wait until then, for up to 30 days.</p>
+    <LifetimeNotice name={name} />
   </Confirm>
 );
 
@@ -149,43 +147,6 @@ export const SendNowDialog = ({ name, id }: Props & { id: string }) => (
   </Confirm>
 );
 
-const testType = "webhook.test";
-
-export function TestDialog({ endpoint: { name, subscribe, http } }: { endpoint: Destination }) {
-  const catalog = byType(useCatalog(subscribe?.stream))
-    .filter((versions) => !versions.every(isOutdated))
-    .map((versions) => (subscribe && askedBy(subscribe, versions)) ?? versions[0]);
-  const [type, setType] = useState(testType);
-  const example = catalog.find((one) => one.name === type)?.example;
-  async function send(idFor: IdFor) {
-    const test = { destination: name, event_type: type };
-    const sent = await request<SubmitResponse>("POST", api(["messages"]), { ...test, idempotency_key: idFor(test) });
-    navigate(link(["events", sent.message_id]));
-  }
-  return (
-    <FormDialog title="Send a test event" label="Send" submit={send}>
-      {http?.format ? (
-        <p>The channel gets a message that begins with “Test:”.</p>
-      ) : (
-        <p>
-          It is signed and retried like any other event, and has the header <code>Sealane-Attr-Test-Event: true</code>.
-        </p>
-      )}
-      <SelectField
-        label="Event type"
-        options={Object.fromEntries([testType, ...catalog.map((one) => one.name)].map((one) => [one, one]))}
-        value={type}
-        onValue={setType}
-      />
-      {http?.format ? (
-        <ChatPreview types={[type]} />
-      ) : (
-        <Code>{indentJson(example || JSON.stringify({ type, data: {} }))}</Code>
-      )}
-    </FormDialog>
-  );
-}
-
 const SecretsDialog = ({ name, secrets }: Props & { secrets: RevealedSecret[] }) => (
   <SecretDialog title="The signing secrets" destination={name}>
     <p>Each signature has its own secret. Use the one for the header that your server checks.</p>
@@ -225,7 +186,9 @@ export function RevealDialog({ name }: Props) {
 
 export function DeleteDialog({ name }: Props) {
   async function submit(idFor: IdFor) {
-    await request("DELETE", api(["destinations", name], { force: true, reason, operation_id: idFor(name) }));
+    const url = api(["destinations", name], { force: true, reason, operation_id: idFor(name) });
+    // An earlier try whose answer was lost may have deleted it.
+    await request("DELETE", url).catch((error) => hasReason(error, "DESTINATION_NOT_FOUND") || Promise.reject(error));
     navigate(link([]));
   }
   return (

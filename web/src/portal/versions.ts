@@ -30,9 +30,15 @@ type Selection = Pick<Subscribe, "event_types" | "opt_in">;
 export const askedBy = ({ event_types, opt_in }: Selection, versions: CatalogEventType[]) =>
   listedIn(opt_in, versions) ?? listedIn(event_types, versions);
 
-function receivedBy(stored: Selection, versions: Versions) {
+export function receivedBy(stored: Selection, versions: Versions) {
   const selected = !stored.event_types.length || selects(stored.event_types, versions);
   return selected ? (askedBy(stored, versions) ?? versions[0]) : undefined;
+}
+
+/** Tells whether a new endpoint that asks for nothing would get a version, by a catalog and the provider's defaults. */
+export function isDefault({ name }: CatalogEventType, catalog: CatalogEventType[], defaults: string[]) {
+  const versions = byType(catalog).find((one) => listedIn([name], one));
+  return !versions || (listedIn(defaults, versions) ?? versions[0]).name === name;
 }
 
 export type Choice = ReturnType<typeof choose>;

@@ -3,6 +3,7 @@ import { useQuery } from "../api/query";
 import type { GetCallerResponse, GetOverviewResponse } from "../api/schema";
 import { link, navigate, route } from "../lib/router";
 import { useStore } from "../lib/store";
+import { Button } from "../ui/controls";
 import { DialogHost } from "../ui/Dialog";
 import { Empty, Loaded } from "../ui/states";
 import { View } from "../ui/View";
@@ -11,9 +12,10 @@ import { useShortcuts } from "./keyboard";
 import { chosenNamespace } from "./namespace";
 import { pageFor } from "./routes";
 import { Brand, Sidebar } from "./Sidebar";
-import { SignIn, SignInAgain } from "./SignIn";
+import { SignIn, SignInAgain, Stranded } from "./SignIn";
 import { usePages } from "./sections";
 import { Caller, NamespaceOverview } from "./session";
+import { signOut } from "./sso";
 import { TopBar } from "./TopBar";
 
 export function App() {
@@ -34,8 +36,9 @@ function Session() {
   const { data, error } = useQuery(api(["caller"]), { load: open });
   if (!data && hasStatus(error, 401)) return <SignIn />;
   if (error && chosenNamespace && hasStatus(error, 400, 403, 404)) return <Refused error={error} />;
+  if (error && !data) return <Stranded error={error} />;
   return (
-    <Loaded query={data ? { data } : { error }}>
+    <Loaded query={{ data }}>
       {(caller) => (
         <Caller.Provider value={caller}>
           <Layout />
@@ -53,6 +56,7 @@ function Refused({ error }: { error: Error }) {
         <h1>This namespace cannot be opened</h1>
         <p>{prose(error.message)}</p>
         <a href="./">Go to your own namespace</a>
+        {apiKey.value && <Button onClick={signOut}>Sign out</Button>}
       </div>
     </main>
   );

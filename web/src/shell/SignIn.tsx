@@ -1,7 +1,7 @@
 import { Fragment } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { api, apiKey, asError, hasReason, hasStatus, keyRefused, request } from "../api/client";
-import { usePart, useQuery } from "../api/query";
+import { refreshAll, usePart, useQuery } from "../api/query";
 import type { ListIssuersResponse } from "../api/schema";
 import { useStore } from "../lib/store";
 import { Button, TextField } from "../ui/controls";
@@ -10,7 +10,7 @@ import { Form } from "../ui/Form";
 import { MissingParts, Notice } from "../ui/states";
 import { prose } from "../ui/values";
 import { Brand } from "./Sidebar";
-import { resumeSso, signInInPopup, visitProvider } from "./sso";
+import { resumeSso, signInInPopup, signOut, visitProvider } from "./sso";
 import { interruption, revocationFailure } from "./tokens";
 
 export function SignIn() {
@@ -50,6 +50,24 @@ export function SignIn() {
           </Fragment>
         ))}
         <KeyForm focused={!names.length} />
+      </div>
+    </main>
+  );
+}
+
+/** Stands in for the console while the caller cannot be read, as when the identity provider is down. */
+export function Stranded({ error }: { error: Error }) {
+  return (
+    <main class="sign-in">
+      <Brand />
+      <div class="card padded">
+        <h1>This could not be loaded</h1>
+        <Notice tone="bad">{prose(error.message)}</Notice>
+        <div class="buttons">
+          {apiKey.value && <Button onClick={signOut}>Sign out</Button>}
+          <Button onClick={refreshAll}>Try again</Button>
+        </div>
+        <KeyForm focused={false} />
       </div>
     </main>
   );

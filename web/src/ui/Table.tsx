@@ -32,6 +32,7 @@ export function Table<Row>({
   const isSelected = (row: Row) => selected.some((other) => id(other) === id(row));
   const choices = rows.filter(selectable);
   const all = choices.length > 0 && choices.every(isSelected);
+  const elsewhere = selected.filter((other) => !rows.some((row) => id(row) === id(other)));
   const toggled = (row: Row) =>
     isSelected(row) ? selected.filter((other) => id(other) !== id(row)) : [...selected, row];
   const classOf = ({ numeric, minor }: Column<Row>) => `${numeric ? "numeric" : ""} ${minor ? "minor" : ""}`;
@@ -51,7 +52,7 @@ export function Table<Row>({
                   type="checkbox"
                   aria-label="Select this page"
                   checked={all}
-                  onChange={() => onSelect(all ? [] : choices)}
+                  onChange={() => onSelect(all ? elsewhere : [...elsewhere, ...choices])}
                 />
               </th>
             )}

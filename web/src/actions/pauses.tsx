@@ -1,13 +1,22 @@
 import type { Order } from "../api/operations";
 import type { Cluster, Stop } from "../api/schema";
+import { isDestination } from "../lib/router";
 import { useRights } from "../shell/session";
-import type { Offer } from "../ui/Actions";
-import { operationAction } from "./OperationDialog";
+import type { Action, Offer } from "../ui/Actions";
+import { OperationDialog, operationAction } from "./OperationDialog";
+import { LifetimeNotice } from "./Waiting";
 
 const effect = "Requests in flight finish and no new ones start. Messages are still accepted, and wait for the resume.";
 
-export const pauseAction = (subject: string, order: Order) =>
-  operationAction({ label: "Pause", subject, effect, order });
+export const pauseAction = (subject: string, order: Order): Action => ({
+  label: "Pause",
+  opens: (
+    <OperationDialog title={`Pause: ${subject}`} label="Pause" order={order}>
+      <p>{effect}</p>
+      {isDestination(subject) && <LifetimeNotice name={order.pause_lane?.destination} />}
+    </OperationDialog>
+  ),
+});
 
 /** A paused cluster has a finding, which offers the resume. */
 export function useClusterPause() {
