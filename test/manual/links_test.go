@@ -28,10 +28,10 @@ func TestLinksInThePackagedManual(t *testing.T) {
 	check(t, doctest.CheckManual(os.DirFS(dir)))
 }
 
-// The README names packages without links, because it is also packaged without the source.
-func TestReadmeNamesExistingPackages(t *testing.T) {
-	_, section, _ := strings.Cut(read(t, "README.md"), "## How it works")
-	section, _, _ = strings.Cut(section, "\n## ")
+// The table names packages without links, because the manual is also packaged without the source.
+func TestTheTableOfIdeasNamesExistingPackages(t *testing.T) {
+	_, section, _ := strings.Cut(read(t, "docs/internals/architecture.md"), "| Idea | Meaning | Package |")
+	section, _, _ = strings.Cut(section, "\n\n")
 	names := regexp.MustCompile("`([\\w/.]+)`").FindAllStringSubmatch(section, -1)
 	if len(names) == 0 {
 		t.Fatal("the section names no package")
