@@ -15,6 +15,7 @@ var added = map[string]bool{
 	"CatalogEventType.retired":              true,
 	"CreateOperationRequest.repeat_changes": true,
 	"GetClusterRequest.preview_upgrade":     true,
+	"ListNamespacesRequest.search":          true,
 	"PublishRequest.lost_id":                true,
 	"PublishRequest.versions":               true,
 	"Recover.event_types":                   true,

@@ -131,7 +131,7 @@ func TestChatFailures(t *testing.T) {
 		class   string
 	}{
 		{"slack", testchat.Deleted, policy.LaneUnavailable, "no_service", "HTTP_404"},
-		{"slack", testchat.Archived, policy.LaneUnavailable, "channel_is_archived", "HTTP_410"},
+		{"slack", testchat.Archived, policy.LaneUnavailable, "channel_is_archived", "CHAT_CHANNEL_ARCHIVED"},
 		{"slack", testchat.Prohibited, policy.LaneUnavailable, "action_prohibited", "HTTP_403"},
 		{"teams", testchat.TurnedOff, policy.LaneUnavailable, "WorkflowTriggerIsNotEnabled", "HTTP_400"},
 		{"discord", testchat.Deleted, policy.LaneUnavailable, "Unknown Webhook", chat.ClassDeleted},
