@@ -141,10 +141,9 @@ func (w *World) show(c *Customer, want map[Fact][]string) {
 		say(t.Name, "", "paused in the portal", t.Paused && t.PausedBy == ByLink)
 		say(t.Name, "", "disabled", t.Disabled)
 		say(t.Name, "", "closed", t.Closed)
-		count := func(condition func(*Message) bool) int { return len(t.where(condition)) }
-		waits := func(m *Message) bool { return w.Awaits(c, t, m) && !w.tooLate(m) && !w.outlived(c, t, m) }
-		say(t.Name, "", "waiting", count(waits))
-		say(t.Name, "", "failed", count(func(m *Message) bool { return m.failed() && !m.Gone && !t.covered(m) }))
+		counts := w.Counts(c, t)
+		say(t.Name, "", "waiting", counts.Waiting)
+		say(t.Name, "", "failed", counts.Failed)
 	}
 
 	for _, e := range c.Events {
@@ -159,6 +158,22 @@ func (w *World) show(c *Customer, want map[Fact][]string) {
 				say(t.Name, e.Name, "trace", w.traced(c, t, e)...)
 			}
 		}
+	}
+}
+
+// Counts has the numbers of a target's messages. Failed includes DeadLetters.
+type Counts struct{ Waiting, Uncertain, Delivered, Failed, DeadLetters int }
+
+// Counts returns what the lists of targets show beside one of them.
+func (w *World) Counts(c *Customer, t *Target) Counts {
+	count := func(condition func(*Message) bool) int { return len(t.where(condition)) }
+	failed := func(m *Message) bool { return m.failed() && !m.Gone && !t.covered(m) }
+	return Counts{
+		Waiting:     count(func(m *Message) bool { return w.Awaits(c, t, m) && !w.tooLate(m) && !w.outlived(c, t, m) }),
+		Uncertain:   count(func(m *Message) bool { return m.is(Uncertain) }),
+		Delivered:   count(func(m *Message) bool { return m.is(Delivered) && !m.Gone }),
+		Failed:      count(failed),
+		DeadLetters: count(func(m *Message) bool { return failed(m) && m.failure() == DeadLetter }),
 	}
 }
 

@@ -9,6 +9,8 @@
 // There are two kinds of cluster. nodes_test.go simulates three nodes from init with default settings, on which weeks
 // can pass. outbox_test.go runs three processes, and takes the events from an outbox in a real PostgreSQL.
 //
+// pages_test.go reads the console and the portal in a browser at the end of some stories.
+//
 // restore_test.go has what both need to restore a backup, or a point of the log archive. Only a story that restores from
 // the archive gives its nodes one.
 //

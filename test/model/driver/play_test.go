@@ -40,6 +40,7 @@ type play struct {
 	touched  touches
 	pairs    []string // of steps that were applied to one target or event
 	seen     int      // how many of the receiver's requests the model has been given
+	atEnd    func()   // a further check, made after the last step
 
 	// worlds has the states of the model that agree with all that was seen. There are several only if nothing has shown
 	// yet in which order two things have happened.
@@ -126,6 +127,9 @@ func (p *play) run(s story) *failure {
 				p.settle()
 				p.notePairs(steps, before)
 			}
+		}
+		if p.atEnd != nil {
+			p.atEnd()
 		}
 	})
 }

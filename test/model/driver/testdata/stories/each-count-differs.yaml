@@ -1,0 +1,17 @@
+# It ends with something in each column of the lists, so that a page cannot show one count in the place of another.
+- sign up: {customer: acme}
+- apply: {customer: acme, target: billing, kind: endpoint, host: a, attempts: 1}
+- apply: {customer: acme, target: crm, kind: destination, host: b, on unknown: hold}
+- apply: {customer: acme, target: workers, kind: group, host: office}
+- publish: {customer: acme, event: e1, type: invoice.paid}
+- publish: {customer: acme, event: e2, type: invoice.paid}
+- publish: {customer: acme, event: e3, type: invoice.paid}
+- receiver: {host: a, becomes: picky}
+- receiver: {host: office, becomes: refusing}
+- publish: {customer: acme, event: e4, type: price.changed, user: bob}
+- publish: {customer: acme, event: e5, type: price.changed, user: bob}
+- pause: {customer: acme, target: billing}
+- pause: {customer: acme, target: workers}
+- publish: {customer: acme, event: e6, type: invoice.paid}
+- receiver: {host: b, becomes: hanging}
+- submit: {customer: acme, target: crm, event: e7, type: invoice.paid}
