@@ -44,6 +44,35 @@ func flagTable(p *doctest.Page, flags *pflag.FlagSet, described ...*pflag.FlagSe
 	})
 }
 
+// sharedFlags are the sets of flags that the page describes once. Each is taken from one command that has it.
+var sharedFlags = []struct{ title, command, names string }{
+	{"Operation flags", "deadletter replay", "reason operation-id wait no-wait"},
+	{"Short operation flags", "lane pause", "reason operation-id wait no-wait"},
+	{"Definition flags", "apply", "dry-run exit-code reason yes"},
+	{"Page flags", "stream list", "limit page-token"},
+	{"Read flags", "message get", "consistency position wait"},
+	{"Restore point flags", "backup restore", "before-operation cluster until"},
+	{"Dead letter filter", "deadletter count",
+		"destination error error-class event-type failed-after failed-before failed-for selector since stream subscription"},
+}
+
+// allFlags returns a command's own flags and those that it inherits.
+func allFlags(c *cobra.Command) *pflag.FlagSet {
+	flags := c.LocalFlags()
+	flags.AddFlagSet(c.InheritedFlags())
+	return flags
+}
+
+// includes reports whether a set has each flag of another, with the same meaning and default.
+func includes(flags, part *pflag.FlagSet) bool {
+	all := true
+	part.VisitAll(func(f *pflag.Flag) {
+		own := flags.Lookup(f.Name)
+		all = all && own != nil && !own.Hidden && own.Usage == f.Usage && own.DefValue == f.DefValue
+	})
+	return all
+}
+
 func TestReferenceOfCommandsAndSettings(t *testing.T) {
 	a := &cli.App{Now: time.Now}
 	root, client := rootCommand(a), &cobra.Command{}
@@ -69,13 +98,36 @@ func TestReferenceOfCommandsAndSettings(t *testing.T) {
 		"shares, are the [settings](configuration.md). Every command that calls a node takes these, but those\n" +
 		"that concern the whole cluster have no `--namespace`:")
 	flagTable(&p, client.LocalFlags())
+	p.Text("## Flags that several commands share")
+	shared := make([]*pflag.FlagSet, len(sharedFlags))
+	for i, set := range sharedFlags {
+		c, _, err := root.Find(strings.Fields(set.command))
+		must(t, err)
+		shared[i] = &pflag.FlagSet{}
+		for name := range strings.FieldsSeq(set.names) {
+			shared[i].AddFlag(allFlags(c).Lookup(name))
+		}
+		p.Text("### %s", set.title)
+		flagTable(&p, shared[i])
+	}
+	p.Text("## The commands")
 	var describe func(*cobra.Command)
 	describe = func(c *cobra.Command) {
 		if c.Runnable() && !c.HasSubCommands() && !c.Hidden {
-			p.Text("### `%s`\n\n%s.", strings.TrimSuffix(c.UseLine(), " [flags]"), c.Short)
-			flags := c.LocalFlags()
-			flags.AddFlagSet(c.InheritedFlags())
-			flagTable(&p, flags, client.LocalFlags(), settings)
+			flags, described := allFlags(c), []*pflag.FlagSet{client.LocalFlags(), settings}
+			var links []string
+			for i, set := range shared {
+				if title := strings.ToLower(sharedFlags[i].title); includes(flags, set) {
+					described = append(described, set)
+					links = append(links, "the ["+title+"](#"+strings.ReplaceAll(title, " ", "-")+")")
+				}
+			}
+			text := c.Short + "."
+			if len(links) > 0 {
+				text += " It takes " + strings.Replace(strings.Join(links, " and "), " and ", ", ", max(len(links)-2, 0)) + "."
+			}
+			p.Text("### `%s`\n\n%s", strings.TrimSuffix(c.UseLine(), " [flags]"), text)
+			flagTable(&p, flags, described...)
 		}
 		for _, child := range c.Commands() {
 			describe(child)

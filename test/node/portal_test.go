@@ -2,7 +2,6 @@ package node
 
 import (
 	"fmt"
-	"maps"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -106,23 +105,16 @@ func TestPortal(t *testing.T) {
 	}
 }
 
-// portalCalls compares every call with the last table of docs/reference/roles.md.
+// portalCalls compares every call with the row of the role portal in docs/reference/roles.md.
 func portalCalls(c *portalCase) {
-	page, err := os.ReadFile("../../docs/reference/roles.md")
-	c.admin.must(err)
-	may := map[string]bool{}
-	for _, row := range regexp.MustCompile("(?m)^\\| `(.*)` \\| (yes \\|$|everybody)").FindAllStringSubmatch(string(page), -1) {
-		may[row[1]] = !strings.Contains(row[1], "SignInService") // a link has no use for a sign-in
-	}
-	unseen := maps.Clone(may)
+	table := roleTable(c.t)
 	for _, call := range everyCall(c.t, c.nodes[0]) {
-		delete(unseen, call.call)
-		if code := call.make(c.t, c.customer.node()); may[call.call] == (code == codes.PermissionDenied) || code == codes.Unauthenticated {
-			c.t.Errorf("%s: %v, the table says allowed=%t", call.call, code, may[call.call])
+		roles := table[listedName(call.call)]
+		// A link has no use for a sign-in.
+		may := slices.Contains(roles, "portal") || slices.Contains(roles, "nobody") && !strings.Contains(call.call, "SignInService")
+		if code := call.make(c.t, c.customer.node()); may == (code == codes.PermissionDenied) || code == codes.Unauthenticated {
+			c.t.Errorf("%s: %v, the table says allowed=%t", call.call, code, may)
 		}
-	}
-	if len(unseen) > 0 || len(may) < 20 {
-		c.t.Errorf("the table has %d rows, of which these are no calls: %v", len(may), unseen)
 	}
 }
 

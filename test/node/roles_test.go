@@ -6,6 +6,7 @@ import (
 	"maps"
 	"net/http"
 	"os"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -28,43 +29,52 @@ import (
 	"github.com/sealane/sealane/test/support/testwait"
 )
 
-// roleTable reads the table in docs/reference/roles.md, and returns the roles that may make each call. A call that
-// needs no credential has "everybody" in every column.
+// roleTable reads the table in docs/reference/roles.md, and returns the roles that may make each call, by the call's
+// listedName. A call that needs no credential also has the role "nobody".
 func roleTable(t *testnode.T) map[string][]string {
 	t.Helper()
 	b, err := os.ReadFile("../../docs/reference/roles.md")
 	t.Must(err)
+	names := func(cell string) (found []string) {
+		for _, match := range regexp.MustCompile("`([^`]+)`").FindAllStringSubmatch(cell, -1) {
+			found = append(found, match[1])
+		}
+		return found
+	}
 	table := map[string][]string{}
-	columns := access.RoleNames()
-	for line := range strings.Lines(string(b)) {
-		cells := strings.Split(strings.Trim(strings.TrimSpace(line), "|"), "|")
-		if len(cells) != len(columns)+1 || !strings.HasPrefix(strings.TrimSpace(cells[0]), "`") {
-			continue
+	for _, row := range regexp.MustCompile(`(?m)^\| (.*) \| (.*) \| (.*) \|$`).FindAllStringSubmatch(string(b), -1) {
+		roles, calls := names(row[1]), names(row[2])
+		switch row[1] {
+		case "any role":
+			roles = access.RoleNames()
+		case "everybody":
+			roles = append(access.RoleNames(), "nobody")
 		}
-		call := strings.Trim(strings.TrimSpace(cells[0]), "`")
-		if _, twice := table[call]; twice {
-			t.Errorf("%s has two rows", call)
+		for _, kind := range names(row[3]) {
+			calls = append(calls, "operation "+kind)
 		}
-		table[call] = []string{}
-		for i, cell := range cells[1:] {
-			switch strings.TrimSpace(cell) {
-			case "yes":
-				table[call] = append(table[call], columns[i])
-			case "everybody":
-				table[call] = append(table[call], columns[i], "nobody")
-			case "":
-			default:
-				t.Errorf("%s has the cell %q", call, cell)
+		for _, call := range calls {
+			if row[1] != "`portal`" && slices.ContainsFunc(table[call], func(role string) bool { return role != "portal" }) {
+				t.Errorf("%s has two rows", call)
 			}
+			table[call] = append(table[call], roles...)
 		}
 	}
 	return table
 }
 
+// listedName leaves out the service of Sealane's own calls, whose names are unique.
+func listedName(call string) string {
+	if strings.HasPrefix(call, "/sealane.v1.") {
+		return path.Base(call)
+	}
+	return strings.TrimPrefix(call, "/")
+}
+
 // What the two settings of a principal change in the table, as its page says.
 var (
-	allNamespacesAdds = []string{sealanev1.AccessService_ListNamespaces_FullMethodName, sealanev1.PlatformService_FindEvent_FullMethodName}
-	hidePayloadsTakes = []string{sealanev1.PortalService_CreatePortalLink_FullMethodName}
+	allNamespacesAdds = []string{"ListNamespaces", "FindEvent"}
+	hidePayloadsTakes = []string{"CreatePortalLink"}
 )
 
 // extend adds a caller to the table that may do what a role may, with exceptions.
@@ -194,8 +204,8 @@ func TestEveryCall(t *testing.T) {
 		}
 		seen, cells := map[string]bool{}, 0
 		for _, c := range everyCall(t, s.Node) {
-			seen[c.call] = true
-			may, ok := table[c.call]
+			seen[listedName(c.call)] = true
+			may, ok := table[listedName(c.call)]
 			if !ok {
 				t.Errorf("%s has no row in docs/reference/roles.md", c.call)
 				continue
