@@ -32,10 +32,15 @@ func TestAnEventInItsStreamIsCancelledByItsMessages(t *testing.T) {
 	s.prints(t, "", "stream publish events --payload x --idempotency-key k", "evt_1")
 	s.awaitOutput(t, "trace evt_1", "msg_1")
 	for _, line := range []string{"message cancel evt_1", "message reschedule evt_1 --deliver-at 1h"} {
-		s.prints(t, "", line, "no longer delayed", "ALREADY_TERMINAL", "`sealane trace evt_1",
+		s.prints(t, "", line, "in its stream already", "ALREADY_TERMINAL", "`sealane trace evt_1",
 			"`sealane message cancel --event-id evt_1 --reason TEXT")
+		if out := s.run(t, line); strings.Contains(out, "DELIVERED") {
+			t.Errorf("%s calls an event delivered that still waits:\n%s", line, out)
+		}
 	}
-	s.prints(t, "", "message cancel --stream events --idempotency-key k", "event evt_1", "--event-id EVENT_ID")
+	s.prints(t, "", "message cancel --stream events --idempotency-key k", "in its stream already", "--event-id EVENT_ID")
+	s.prints(t, "", "message cancel --event-type a --include-held --reason test", "a filter needs", "--all-destinations")
+	s.prints(t, "", "usage --namespace gone", "NAMESPACE_NOT_FOUND", "`sealane usage --name-prefix NAME")
 	s.prints(t, "", "message cancel --event-id evt_1 --reason test --yes", "1")
 	s.prints(t, "", "trace evt_1", "d: CANCELLED")
 	s.prints(t, "", "message cancel msg_1", "nothing to do")

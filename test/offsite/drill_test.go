@@ -40,7 +40,7 @@ func TestGeneratedKeyIsAskedForAndDrilled(t *testing.T) {
 	if out := s.run("backup", "create", filepath.Join(dir, "first"), "--addr", n.GRPC); strings.Contains(out, "cluster key") {
 		t.Errorf("a warning before there is a key:\n%s", out)
 	}
-	s.run("backup", "drill", dir, "--scratch-dir", scratch)
+	s.run("backup", "drill", dir, "--scratch-dir", filepath.Join(t.TempDir(), "not", "yet"))
 	s.apply(n.GRPC, signedBy("billing", "generate: true"))
 	s.apply(n.GRPC, signedBy("billing", "value: whsec_"+strings.Repeat("A", 32)))
 	s.apply(n.GRPC, signedBy("audit", "env: SEALANE_SECRET_AUDIT"))

@@ -69,6 +69,7 @@ var Classes = map[string]Words{
 	"CONNECTION_LOST":               {"the connection was lost before an answer came", "", checkLog},
 	"CONNECTION_CLOSED_BEFORE_SEND": {"{receiver} closed the connection before the request was sent", "", ""},
 	"RESPONSE_GARBLED":              {"the answer was not valid HTTP", "", checkAddress},
+	"RESTORED":                      {"the attempt was under way when the backup was taken", "", ""},
 	"RECOVERY":                      {"the attempt was interrupted on the sender's side", "", ""},
 	"WITHDRAWN":                     {"the sender withdrew the attempt before it was sent", "", ""},
 	"NACK":                          {"a consumer gave it back", "", ""},

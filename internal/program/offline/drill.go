@@ -1,6 +1,7 @@
 package offline
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -110,6 +111,9 @@ func Drill(ctx context.Context, point *backup.Point, o DrillOptions) (_ *DrillRe
 		if err != nil {
 			return nil, fmt.Errorf("cluster-key: %w", err)
 		}
+	}
+	if err := os.MkdirAll(cmp.Or(o.ScratchDir, os.TempDir()), 0o700); err != nil {
+		return nil, fmt.Errorf("scratch-dir: %w", err)
 	}
 	dir, err := os.MkdirTemp(o.ScratchDir, "sealane-drill-")
 	if err != nil {

@@ -82,6 +82,8 @@ type AboutError struct {
 	What string
 	Err  error
 	Try  string // replaces the general advice for Err; may be empty
+
+	Alone bool // What replaces the text and the details of Err, which would mislead
 }
 
 func (e *AboutError) Error() string { return e.What + ": " + e.Err.Error() }
@@ -164,6 +166,9 @@ func (a *App) Explain(err error) Failure {
 	if about, ok := errors.AsType[*AboutError](err); ok {
 		f := a.Explain(about.Err)
 		f.Message = about.What + ": " + f.Message
+		if about.Alone {
+			f = Failure{Message: about.What, Reason: f.Reason, Code: f.Code, ExitCode: f.ExitCode}
+		}
 		f.Try = cmp.Or(a.Advice(about.Try), f.Try)
 		return f
 	}

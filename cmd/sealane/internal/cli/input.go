@@ -13,13 +13,13 @@ import (
 	"github.com/sealane/sealane/internal/secrecy/conceal"
 )
 
-// Confirm asks the user on a terminal to confirm an action that cannot be undone. Without a terminal it requires --yes.
+// Confirm asks the user on a terminal to confirm an action that is hard to undo. Without a terminal it requires --yes.
 func (a *App) Confirm(yes bool, question string) error {
 	if yes {
 		return nil
 	}
 	if !IsTerminal(a.In) {
-		return Usagef("yes is missing: this cannot be undone, and nobody can be asked here; try --dry-run, then add --yes")
+		return Usagef("yes is missing: this needs a confirmation, and nobody can be asked here; try --dry-run, then add --yes")
 	}
 	prompt := a.Err
 	if terminal, ok := a.In.(io.Writer); ok && !IsTerminal(a.Err) {

@@ -34,7 +34,8 @@ Delivery goes on meanwhile, so pause the lane first if the messages are due. A c
 
 The last example is a withdrawal: all destinations, --include-held, and a type or a time. Only a replay by a
 message's ID still sends those events. The same command with --undo takes the withdrawal back, after which
-"sealane recover --include-skipped", or a seek of a consumer group, can send them.`
+"sealane recover --include-skipped", or a seek of a consumer group, can send them. To stop one event for good,
+erase it with "sealane stream erase EVENT_ID".`
 
 // cancelChoice holds the flags of a cancellation.
 type cancelChoice struct {
@@ -100,6 +101,9 @@ func (p *cancelChoice) run(a *cli.App, cmd *cobra.Command, args []string, o oper
 		}
 		return p.start(a, cmd, o)
 	}
+	if len(args) == 0 && slices.ContainsFunc(filterFlags, cmd.Flags().Changed) {
+		return cli.Usagef("a filter needs --destination, --subscription, --stream, --all-destinations or --all-namespaces")
+	}
 	id, err := namedID(cmd, args)
 	if err != nil {
 		return err
@@ -161,8 +165,9 @@ func cancelOne(a *cli.App, cmd *cobra.Command, req *sealanev1.CancelRequest) err
 	})
 }
 
-// adviseOnEvent replaces the advice if a cancellation or a reschedule is about an event that is no longer delayed,
-// because receivers may still wait for that. id is empty if the request has the event's keys.
+// adviseOnEvent replaces the error if a cancellation or a reschedule is about an event that is in its stream. The node
+// calls that DELIVERED, although receivers may still wait for it.
+// id is empty if the request has the event's keys.
 func adviseOnEvent(ctx context.Context, c *client.Client, id string, err error) error {
 	if e, ok := client.AsError(err); !ok || e.Reason != client.ReasonAlreadyTerminal {
 		return err
@@ -177,5 +182,6 @@ func adviseOnEvent(ctx context.Context, c *client.Client, id string, err error) 
 	}
 	try := fmt.Sprintf("`sealane trace %s` shows where it still waits; "+
 		"`sealane message cancel --event-id %[1]s --reason TEXT` cancels its waiting messages", cmp.Or(id, "EVENT_ID"))
-	return &cli.AboutError{What: "the event is no longer delayed", Err: err, Try: try}
+	what := "the event is in its stream already, and only a delayed event can be cancelled or rescheduled as a whole"
+	return &cli.AboutError{What: what, Err: err, Try: try, Alone: true}
 }

@@ -218,8 +218,11 @@ func printLeftBySweep(a *cli.App, op *sealanev1.Operation) {
 func printDetails(a *cli.App, op *sealanev1.Operation) {
 	w, p := a.Out, op.GetProgress()
 	label := "of them"
-	if op.GetReplay() != nil {
+	switch {
+	case op.GetReplay() != nil:
 		label = "earlier" // these are the reasons from before the replay
+	case op.GetErase() != nil:
+		label = "messages" // the other records are entries, which have no reason
 	}
 	for i, c := range counts(op, (*sealanev1.OperationTarget).GetMatchedReasons) {
 		fmt.Fprintf(w, "  %-8s %d: %s\n", cli.FirstLabel(i, label), c.GetCount(),

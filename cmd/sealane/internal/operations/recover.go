@@ -126,7 +126,7 @@ func leftOutGroups(op *sealanev1.Operation) []group {
 		{left.GetUncertain(), "that the receiver may already have; --allow-duplicate sends them"},
 		{left.GetPastExpireAt(), "past their expire_at; --ignore-expire-at sends them"},
 		{left.GetNotKnown(), "that the destination may have had; --include-delivered sends them"},
-		{left.GetWithdrawn(), "withdrawn, or cancelled or skipped by the platform"},
+		{left.GetWithdrawn(), "withdrawn; for a customer, that includes what the platform has cancelled or skipped"},
 		{left.GetPayloadRemoved(), "without a payload, which payload_retention removed"},
 		{left.GetErased(), "erased"},
 		{left.GetDropped(), "that the stream's retention removed before they were relayed"},
