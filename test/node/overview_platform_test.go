@@ -41,7 +41,7 @@ func overviewOfAllNamespaces(s *streamer) {
 					got = append(got, fmt.Sprint(l.Namespace, ":", l.Pending))
 				}
 			}
-			return fmt.Sprint(got) == "[shop-gone:5 shop-down:3 shop-paused:2 shop-blocked:4]"
+			return fmt.Sprint(got) == "[shop-gone:5 shop-blocked:4 shop-down:3 shop-paused:2]"
 		})
 	}
 	one := rest(s, &sealanev1.GetOverviewResponse{}, "GET overview?all_namespaces=true&max_troubled_lanes=1", "")

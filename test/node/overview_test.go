@@ -67,7 +67,7 @@ func TestOverviewThroughEveryNode(t *testing.T) {
 				}
 				for id := range c.Nodes() {
 					awaitOverview(t, sealanev1.NewQueryServiceClient(c.conn(id)),
-						"pending=5 uncertain=1 delivered=3 dead=2 created=10 outcomes=3/2/1 troubled:drop troubled:blocked refuse:2")
+						"pending=5 uncertain=1 delivered=3 dead=2 created=10 outcomes=3/2/1 troubled:blocked troubled:drop troubled:refuse refuse:2")
 				}
 			})
 		})
@@ -105,7 +105,7 @@ func TestOverviewCallsStayInTheNamespace(t *testing.T) {
 		for _, b := range []*bench{own, foreign, foreign} {
 			b.submit(t, &sealanev1.SubmitRequest{Destination: "hook"})
 		}
-		awaitOverview(t, foreign.query, "pending=0 uncertain=0 delivered=0 dead=2 created=2 outcomes=0/2/0 hook:2")
+		awaitOverview(t, foreign.query, "pending=0 uncertain=0 delivered=0 dead=2 created=2 outcomes=0/2/0 troubled:hook hook:2")
 		awaitOverview(t, reader.query, "pending=0 uncertain=0 delivered=1 dead=0 created=1 outcomes=1/0/0")
 
 		page, err := reader.query.ListDestinationSummaries(t.Context(), &sealanev1.ListDestinationSummariesRequest{})

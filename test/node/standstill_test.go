@@ -346,7 +346,9 @@ func (w *still) checkOutcome(status *sealanev1.SendStatus) {
 		fate = sealanev1.NewEvents_SENT
 	case status.NewEvents != sealanev1.NewEvents_WAIT && slices.Contains(causes, "CLOSED"):
 	default:
-		w.checkTrace(status)
+		if w.checkTrace(status) == sealanev1.Fate_WAITING && slices.Contains(causes, "CLOSED") {
+			fate = sealanev1.NewEvents_WAIT
+		}
 	}
 	if !slices.Contains(causes, "CLOSED") {
 		for _, s := range status.Stops {
@@ -363,13 +365,15 @@ func (w *still) checkOutcome(status *sealanev1.SendStatus) {
 	expect(w.all, "what became of the new event", fate, status.NewEvents)
 }
 
-func (w *still) checkTrace(status *sealanev1.SendStatus) {
+// checkTrace returns the fate of the new event, whose trace must name the stops.
+func (w *still) checkTrace(status *sealanev1.SendStatus) sealanev1.Fate_Value {
 	trace := rest(w.all, &sealanev1.TraceEventResponse{}, "GET eventTraces?id_or_key=new", "", w.in...)
 	set := slices.DeleteFunc(slices.Clone(status.Stops), func(s *sealanev1.Stop) bool {
 		return s.Cause >= sealanev1.StopCause_FAILING
 	})
 	fate := trace.Events[0].Fates[0]
 	w.all.equal("the stops of the trace", causesOf(append(fate.Stops, fate.GetWaiting().GetStops()...)), causesOf(set))
+	return fate.Fate
 }
 
 func (w *still) end(s *sealanev1.Stop) {

@@ -242,7 +242,16 @@ func (a *absence) pause(ctx context.Context) (*sealanev1.Waiting, error) {
 	if err != nil {
 		return nil, err
 	}
-	return waitForPerson(summaries[0].SendStatus.Stops), nil
+	stops := summaries[0].SendStatus.Stops
+	w := waitForPerson(stops)
+	for _, s := range stops {
+		// Unlike a message, an event in the stream outlasts a close, and the next destination of the name can get it.
+		if s.Cause == sealanev1.StopCause_CLOSED {
+			w = cmp.Or(w, waits(sealanev1.WaitCause_BLOCKED, 0, "It stays in the stream, because the destination is closed."))
+			w.Stops = append(w.Stops, s)
+		}
+	}
+	return w, nil
 }
 
 func timeText(t time.Time) string { return t.UTC().Format(time.RFC3339) }
