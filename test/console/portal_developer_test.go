@@ -100,7 +100,7 @@ func TestPortalSavesTheVersionThatItShowedAndTellsOfItsDeprecation(t *testing.T)
 		t.Errorf("opt_in is %q", got)
 	}
 	u.run(chromedp.Reload())
-	u.sees("has deprecated what this endpoint gets as task.created.v2")
+	u.sees("gets task.created.v2, which the provider has deprecated")
 }
 
 func TestAnExpiredLinkLeadsBackToItsProvider(t *testing.T) {

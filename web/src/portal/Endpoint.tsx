@@ -78,12 +78,14 @@ function StopsNotice({ endpoint, status: { stops, new_events } }: Props & { stat
 
 function DeprecationNotice({ endpoint: { subscribe } }: Props) {
   const catalog = byType(useCatalog(subscribe?.stream));
-  const received = subscribe ? catalog.flatMap((versions) => receivedBy(subscribe, versions) ?? []) : [];
+  // A type that the endpoint has not chosen, and that has no other version, leaves the customer nothing to do.
+  const open = catalog.filter((versions) => versions.length > 1 || subscribe?.event_types.includes(versions[0].name));
+  const received = subscribe ? open.flatMap((versions) => receivedBy(subscribe, versions) ?? []) : [];
   const names = received.filter(({ deprecated, retired }) => deprecated && !retired).map(({ name }) => name);
   if (!names.length) return null;
   return (
     <Notice tone="warn">
-      The provider has deprecated what this endpoint gets as {names.join(", ")}.{" "}
+      This endpoint gets {names.join(", ")}, which the provider has deprecated.{" "}
       <a href={link(["types"])}>See the event types</a>
     </Notice>
   );
