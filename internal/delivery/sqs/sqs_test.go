@@ -147,7 +147,7 @@ func TestConformance(t *testing.T) {
 func TestResponses(t *testing.T) {
 	refusal := func(code string) string { return `{"__type":"com.amazonaws.sqs#` + code + `","message":"m"}` }
 	right := fmt.Sprintf(`{"MessageId":"m1","MD5OfMessageBody":"%x"`, md5.Sum(deliverytest.Message().Payload))
-	manual, err := os.ReadFile("../../../docs/reference/destinations.md")
+	manual, err := os.ReadFile("../../../docs/internals/delivery.md")
 	if err != nil {
 		t.Fatal(err)
 	}
