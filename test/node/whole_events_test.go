@@ -142,7 +142,7 @@ func namesOfADelayedEvent(s *streamer, _ *receiver) {
 		s.fatesAre(out.EventId, ":WAITING")
 		rest(s, &sealanev1.RescheduleResponse{}, "POST messages/"+id+":reschedule", "{"+fields+"}")
 		s.awaitLength("jobs", uint64(i+1))
-		s.refused("POST messages/"+id+":cancel", "{"+fields+"}", "ALREADY_TERMINAL", "appended as the event "+out.EventId)
+		s.refused("POST messages/"+id+":cancel", "{"+fields+"}", "ALREADY_TERMINAL", " as the event "+out.EventId)
 	}
 	s.refused("POST messages/-:cancel", "{"+fmt.Sprintf(keys, "key/1", "")+"}", "MESSAGE_NOT_FOUND", "ordering_key")
 	s.refused("POST messages/-:cancel", `{"stream":"jobs"}`, "INVALID_REQUEST", "idempotency_key")

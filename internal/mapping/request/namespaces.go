@@ -49,7 +49,8 @@ func (f NamespaceFilter) selects(n *catalog.Namespace) bool {
 	for key, value := range n.Labels.Map() {
 		texts = append(texts, key+"="+value)
 	}
-	return slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(strings.ToLower(text), f.search) })
+	matches := func(text string) bool { return strings.Contains(strings.ToLower(text), f.search) }
+	return slices.ContainsFunc(texts, matches)
 }
 
 // List returns up to limit of the selected namespaces that follow a name, in order. inFile names the namespaces of the

@@ -128,7 +128,8 @@ func (s *Service) findEvent(ctx context.Context, text string) (id record.Message
 
 // inStream refuses a request about an event that is not delayed any more, or never was.
 func inStream(id stream.EventID) error {
-	err := record.ErrAlreadyTerminal.With("state", "%s to its stream as the event %s, which receivers may not have yet", record.StateDelivered, id)
+	const text = "%s to its stream as the event %s, which receivers may not have yet"
+	err := record.ErrAlreadyTerminal.With("state", text, record.StateDelivered, id)
 	return apierr.WithMetadata(err, "state", record.StateDelivered.String())
 }
 

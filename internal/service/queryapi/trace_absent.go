@@ -247,7 +247,8 @@ func (a *absence) pause(ctx context.Context) (*sealanev1.Waiting, error) {
 	for _, s := range stops {
 		// Unlike a message, an event in the stream outlasts a close, and the next destination of the name can get it.
 		if s.Cause == sealanev1.StopCause_CLOSED {
-			w = cmp.Or(w, waits(sealanev1.WaitCause_BLOCKED, 0, "It stays in the stream, because the destination is closed."))
+			const text = "It stays in the stream, because the destination is closed."
+			w = cmp.Or(w, waits(sealanev1.WaitCause_BLOCKED, 0, text))
 			w.Stops = append(w.Stops, s)
 		}
 	}

@@ -19,7 +19,8 @@ func (a *App) Confirm(yes bool, question string) error {
 		return nil
 	}
 	if !IsTerminal(a.In) {
-		return Usagef("yes is missing: this needs a confirmation, and nobody can be asked here; try --dry-run, then add --yes")
+		return Usagef("yes is missing: this needs a confirmation, and nobody can be asked here; " +
+			"try --dry-run, then add --yes")
 	}
 	prompt := a.Err
 	if terminal, ok := a.In.(io.Writer); ok && !IsTerminal(a.Err) {

@@ -52,7 +52,8 @@ func (q *query) run(a *cli.App, cmd *cobra.Command, columns []column) error {
 	return a.Dial(cmd, func(c *client.Client) error {
 		r := newReport(a, columns)
 		err := q.readPages(cmd.Context(), a, c, r)
-		if e, ok := client.AsError(err); ok && e.Reason == client.ReasonNamespaceNotFound && q.request.Destination == "" {
+		e, ok := client.AsError(err)
+		if ok && e.Reason == client.ReasonNamespaceNotFound && q.request.Destination == "" {
 			try := "`sealane usage --name-prefix NAME` also lists the namespaces that were deleted"
 			return &cli.AboutError{What: "no usage was read", Err: err, Try: try}
 		}

@@ -102,7 +102,8 @@ func (p *cancelChoice) run(a *cli.App, cmd *cobra.Command, args []string, o oper
 		return p.start(a, cmd, o)
 	}
 	if len(args) == 0 && slices.ContainsFunc(filterFlags, cmd.Flags().Changed) {
-		return cli.Usagef("a filter needs --destination, --subscription, --stream, --all-destinations or --all-namespaces")
+		return cli.Usagef("a filter needs --destination, --subscription, --stream, " +
+			"--all-destinations or --all-namespaces")
 	}
 	id, err := namedID(cmd, args)
 	if err != nil {
