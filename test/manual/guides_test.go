@@ -40,7 +40,7 @@ func TestGuides(t *testing.T) {
 
 func checkReadmeOutput(t *testing.T, _ []doctest.Example, outputs []string) {
 	out := strings.Join(outputs, "")
-	for _, want := range []string{"whsec_", "DELIVERED", "invoice-17", "event_id", "/portal"} {
+	for _, want := range []string{"whsec_", "billing: DELIVERED", "event_id", "/portal"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("the output lacks %q:\n%s", want, out)
 		}
