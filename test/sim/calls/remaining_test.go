@@ -78,6 +78,9 @@ var preparation = []struct{ method, request, reaction string }{
 	{method: "Publish", request: `{"stream": "events", "payload": "$payload"}`},
 	{method: "Read", request: `{"name": "workers", "count": 1}`},
 	{method: "Read", request: `{"name": "audit"}`},
+	// A link sees only endpoints. This one gets no event.
+	{method: "ApplyDestination", request: `{"name": "portal", "destination": {"http": {"url": "$receiver"},
+		"subscribe": {"stream": "events", "event_types": ["never"]}}}`},
 	{method: "ApplyDestination", request: `{"name": "mail", "paused": true,
 		"destination": {"http": {"url": "$receiver"}}}`},
 	{method: "SubmitBatch", request: `{"messages": [{"destination": "mail"}, {"destination": "mail"},

@@ -21,6 +21,7 @@ var shapes = byKey(map[string]string{
 		reason streams partitions event_types?`,
 	"RevokeNamespaceRequest RevokeApiKeyRequest RotateSecretRequest WithdrawInvitationRequest": `reason`,
 
+	"SignTestEventRequest":            `destination="portal" | destination`,
 	"UpdateNamespaceRequest":          `change`,
 	"NamespaceChange":                 `description`,
 	"CreateApiKeyRequest":             `reason roles | reason roles id sha256`,
