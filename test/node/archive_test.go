@@ -566,7 +566,7 @@ func TestErasureWaitsForTheArchive(t *testing.T) {
 		s.awaitFiles("e2", catalog.EraseFilesUrgentlyWithin)
 		s.equal("files with the second entry", c.filesWith(second), "[]")
 		c.Mend()
-		t.Pause(5 * time.Minute)
+		t.Pause(time.Minute) // however long the outage was
 		c.awaitArchive("n1")
 		s.equal("chains", len(c.spans()), 2)
 		if point := c.Metrics()["sealane_recovery_point_seconds"]; point != 0 {

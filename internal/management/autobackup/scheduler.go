@@ -40,6 +40,9 @@ const (
 	// backup-every.
 	firstRetry = 5 * time.Second
 	lastRetry  = time.Hour
+	// A listing costs little, and the log archive may need a base as soon as the location is back. So a node that could
+	// not list the location waits for at most this long.
+	lastListingRetry = time.Minute
 	// bytesPerSecond throttles a scheduled backup, so that most of the disk's bandwidth remains for deliveries.
 	bytesPerSecond = 64 << 20
 	// The last step of a deletion needs a moment without a running backup. So the next backup waits for a quarter of
@@ -142,6 +145,10 @@ func (s *Scheduler) checkSchedule(ctx context.Context) {
 	if s.known.shouldList() {
 		err = s.withSeries(ctx, func(*backup.Series) error { return nil })
 	}
+	longest := lastRetry
+	if err != nil {
+		longest = lastListingRetry
+	}
 	// A restored cluster that is still paused may be a test restore. It takes no backups, since those would be
 	// mistaken for the newest backups of the real cluster.
 	if err == nil && s.due() && !s.groups.AwaitsResume.Load() && !s.archiver.Starting() && s.hasTurn(others) {
@@ -152,7 +159,7 @@ func (s *Scheduler) checkSchedule(ctx context.Context) {
 	case err != nil:
 		s.failures.Add(1)
 		s.failure.Store(&err)
-		s.backoff = backoff.Next(s.backoff, firstRetry, min(lastRetry, s.shortestInterval()))
+		s.backoff = backoff.Next(s.backoff, firstRetry, min(longest, s.shortestInterval()))
 		s.retryAt = time.Now().Add(s.backoff)
 		s.log.Error("the scheduled backup failed", "error", err, "retry_in", s.backoff)
 	case !s.due() || s.groups.AwaitsResume.Load():
